@@ -72,6 +72,47 @@ func (c *trio) awaitGracePeriod(name string) {
 	})
 }
 
+// TestRetentionConfirmation confirms a reduction through one node, and applies it with a rolling restart.
+func TestRetentionConfirmation(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		clk := clock.NewManual(time.Date(2026, 1, 2, 12, 10, 0, 0, time.UTC))
+		retention := 100 * day
+		c := emptyTrio(t, Options{}, nil)
+		c.engine = func(_ string, o *engine.Options) {
+			o.Clock = clk
+			o.Retention = retention
+		}
+		c.startAll()
+		c.mustWrite("n1", clk.Now().Add(-50*day).Unix(), 10)
+		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Retention == retention })
+
+		shorter := engine.RetentionSettings{Retention: 10 * day}
+		seen, err := c.nodes["n1"].db.ConfirmRetention(t.Context(), shorter, "")
+		require.NoError(t, err)
+		require.Empty(t, seen.OlderNodes)
+		_, err = c.nodes["n2"].db.ConfirmRetention(t.Context(), shorter, seen.ID)
+		require.NoError(t, err)
+
+		// A confirmation does not replace the agreement of all nodes.
+		require.NoError(t, c.nodes["n2"].db.SetRetention(t.Context(), shorter))
+		clk.Advance(90 * time.Minute)
+		c.awaitWarning("differ from those of", "n2")
+		c.checkAll()
+
+		retention = shorter.Retention
+		for _, name := range []string{"n1", "n2", "n3"} {
+			c.stop(name)
+			c.start(name)
+		}
+		for name, m := range c.nodes {
+			c.awaitGracePeriod(name)
+			require.True(t, m.db.RetentionConfirmed(), name)
+		}
+		c.checkAll()
+	})
+}
+
 // TestRetentionRules checks that rules wait until all nodes support them, and then have the same effect
 // on every replica, including one that was down and one that has no rules in its configuration.
 func TestRetentionRules(t *testing.T) {

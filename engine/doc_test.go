@@ -52,7 +52,7 @@ func TestFunctionsForEmbeddersHaveExamples(t *testing.T) {
 func TestAliasesDocumentTheirFields(t *testing.T) {
 	aliases := map[string]any{"HeldGarbage": HeldGarbage{}, "LimitUse": LimitUse{}, "MetaImage": MetaImage{}, "RetentionEffect": RetentionEffect{},
 		"RetentionReport": RetentionReport{}, "RetentionSettings": RetentionSettings{}, "SelectorLimit": SelectorLimit{}, "SeriesCount": SeriesCount{},
-		"SeriesLimits": SeriesLimits{}, "ValueLimit": ValueLimit{}, "Withheld": Withheld{}}
+		"SeriesLimits": SeriesLimits{}, "ValueLimit": ValueLimit{}, "Withheld": Withheld{}, "RetentionReduction": RetentionReduction{}}
 	for _, x := range packageDoc(t).Types {
 		target, ok := x.Decl.Specs[0].(*ast.TypeSpec).Type.(*ast.SelectorExpr)
 		if !ok {

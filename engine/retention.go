@@ -30,6 +30,7 @@ type RetentionSettings = retention.Settings
 //   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
 //   - Bytes (int64) is the size of the blocks that counted against the size limit at the node's last maintenance run.
 //   - Starts (opaque) has the oldest sample and the cutoff of each replica at that run.
+//   - Confirms (bool) reports that the node's release honors DB.ConfirmRetention.
 //
 // Cluster only.
 type RetentionReport = retention.Report
@@ -54,6 +55,16 @@ type Withheld = retention.Withheld
 //   - Bytes (int64) estimates the disk space of these samples in one replica.
 //   - Downsampled (int64) counts the remaining float samples that are due for downsampling.
 type RetentionEffect = retention.Effect
+
+// RetentionReduction describes a change of the retention policy that an admin can confirm. It has these fields:
+//
+//   - ID (string) identifies the change. It is empty if there is nothing to confirm.
+//   - From (string) summarizes the policy before the change, and To (string) the one after it.
+//   - ValidUntil (time.Time) is the time by which the grace period must begin, or zero unless the change was confirmed.
+//   - OlderNodes ([]string) are the members whose release ignores confirmations.
+//
+// Server only.
+type RetentionReduction = retention.Reduction
 
 // ErrBadRule is returned by PreviewRetention for an invalid retention rule.
 var ErrBadRule = errors.New("invalid retention rule")
@@ -192,6 +203,30 @@ func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s Re
 	}
 	return db.retention.Preview(ctx, r, s, sampleBytes)
 }
+
+// ConfirmRetention describes the change that follows if every member sets s. If id is not empty, it also records that
+// the change is intended, or fails with model.ErrConflict if the change has another ID. A confirmation affects only
+// RetentionConfirmed: it changes no setting, and does not shorten the grace period.
+//
+// Server only.
+func (db *DB) ConfirmRetention(ctx context.Context, s RetentionSettings, id string) (_ *RetentionReduction, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end(&err)
+
+	if err := db.CheckRetentionRules(s.Rules); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrBadRule, err)
+	}
+	return db.retention.ConfirmReduction(ctx, s, id)
+}
+
+// RetentionConfirmed reports whether ConfirmRetention covers every grace period that Stats.Withheld and
+// RetentionWarningsByKind report.
+//
+// Server only.
+func (db *DB) RetentionConfirmed() bool { return db.retention.Confirmed() }
 
 // KeepLateSamples raises the feature level to LevelSummaries. Below it, a downsampling removes the
 // warning about late samples that have replaced all estimates of a half hour. It fails during a LevelHold,

@@ -20,10 +20,10 @@ import (
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
-// retentionFlags are the flags of the retention command.
+// retentionFlags are the flags of the retention command and of its subcommand.
 type retentionFlags struct {
 	queryFlags
-	file, retention string
+	file, retention, bytes string
 }
 
 func newRetention() *cobra.Command {
@@ -37,31 +37,54 @@ the server's flags override the file, and a setting that is absent keeps its rec
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRetention(cmd, &f) },
 	}
-	f.clusterFlags(cmd)
-	cmd.Flags().StringVar(&f.file, "config", "", "configuration file whose retention, retention-rules and retention-bytes are evaluated")
-	cmd.Flags().StringVar(&f.retention, "retention", "", "retention of the series that match no rule (overrides --config and the server's settings)")
+	f.add(cmd)
+	cmd.AddCommand(newRetentionConfirm())
 	return cmd
 }
 
-// dryRun sends the request. It includes only the retention settings of a configuration file, because the
-// file may contain secrets.
-func (f *retentionFlags) dryRun(ctx context.Context) (*client.Response, error) {
-	const path = "/api/v1/admin/retention/dry_run"
-	if f.file == "" {
-		return f.Query(ctx, path, url.Values{"retention": {f.retention}})
+func (f *retentionFlags) add(cmd *cobra.Command) {
+	f.clusterFlags(cmd)
+	cmd.Flags().StringVar(&f.file, "config", "", "configuration file whose retention, retention-rules and retention-bytes are evaluated")
+	cmd.Flags().StringVar(&f.retention, "retention", "", "retention of the series that match no rule (overrides --config and the server's settings)")
+	cmd.Flags().StringVar(&f.bytes, "retention-bytes", "", "limit on the size of a node's blocks (overrides --config and the server's settings)")
+}
+
+// proposal returns the parameters that describe the proposed settings, and the configuration file if there is one. They
+// include only the retention settings of that file, because it may contain secrets.
+func (f *retentionFlags) proposal() (url.Values, *config.Config, error) {
+	form := url.Values{"retention": {f.retention}}
+	if f.bytes != "" {
+		form.Set("bytes", f.bytes)
 	}
+	if f.file == "" {
+		return form, nil, nil
+	}
+
 	data, err := textfile.Read(f.file)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	c, err := config.Load(data, nil)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.file, err)
+		return nil, nil, fmt.Errorf("%s: %w", f.file, err)
 	}
-	a, err := f.Query(ctx, path, url.Values{"retention": {f.retention}, "config": {c.RetentionYAML()}})
-	if a == nil || !strings.HasPrefix(a.Error, `unknown parameter "config"`) {
+	form.Set("config", c.RetentionYAML())
+	return form, c, nil
+}
+
+// dryRun sends the request.
+func (f *retentionFlags) dryRun(ctx context.Context) (*client.Response, error) {
+	const path = "/api/v1/admin/retention/dry_run"
+	form, c, err := f.proposal()
+	if err != nil {
+		return nil, err
+	}
+
+	a, err := f.Query(ctx, path, form)
+	if c == nil || a == nil || !strings.HasPrefix(a.Error, `unknown parameter "config"`) {
 		return a, err
 	}
+
 	retention := f.retention
 	if retention == "" && c.RetentionSettings().Retention != nil {
 		retention = c.Values()["retention"]

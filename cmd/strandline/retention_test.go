@@ -122,6 +122,40 @@ func TestRetentionReloadsWithRules(t *testing.T) {
 	p.expect(`count_over_time(slo[5y])`, time.Now(), "1")
 }
 
+//tier:long
+func TestRetentionConfirmCommand(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "config.yml")
+	require.NoError(t, os.WriteFile(file, []byte("retention: 1y\n"), 0o600))
+	p := start(t, t.TempDir(), "--config", file, "--self-scrape-interval=0")
+	defer p.stop()
+	p.write("old", time.Now().AddDate(0, 0, -100), 1)
+	confirm := func(answer string, args ...string) (string, error) {
+		cmd := exec.Command(binary, append([]string{"retention", "confirm", "--server", p.url}, args...)...)
+		cmd.Stdin = strings.NewReader(answer)
+		out, err := cmd.CombinedOutput()
+		return strings.Join(strings.Fields(string(out)), " "), err
+	}
+
+	out, err := confirm("yes\n")
+	require.Error(t, err)
+	require.Contains(t, out, "nothing to confirm")
+
+	require.NoError(t, os.WriteFile(file, []byte("retention: 30d\nretention-bytes: 1GiB\n"), 0o600))
+	out, err = confirm("yes\n", "--retention", "30d", "--retention-bytes", "1GiB")
+	require.NoError(t, err, out)
+	require.Contains(t, out, "new: retention: 30d, retention-rules: 0, retention-bytes: 1GiB")
+	require.Contains(t, out, "(all other series) 30d 1 1 1")
+
+	// A declined confirmation does not replace the previous one.
+	_, err = confirm("no\n", "--config", file, "--retention", "20d")
+	require.Error(t, err)
+
+	require.NoError(t, p.cmd.Process.Signal(syscall.SIGHUP))
+	p.waitFor("config reloaded")
+	_, body := p.get("/api/v1/notifications")
+	require.Contains(t, body, "An admin has confirmed")
+}
+
 // TestRetentionCommandWithOlderServer uses a server that rejects the config parameter.
 func TestRetentionCommandWithOlderServer(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -42,6 +42,7 @@ func remoteCommands(t *testing.T) map[string][]string {
 			"--from WORKING", "--from URL --server WORKING",
 		},
 
+		"retention confirm":   {""},
 		"feature-level":       {""},
 		"feature-level raise": {""},
 

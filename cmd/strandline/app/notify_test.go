@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/collect"
 )
@@ -50,6 +53,43 @@ func alertLog(t *testing.T) *fixture {
 	}))
 	t.Cleanup(server.Close)
 	return &fixture{t: t, url: server.URL}
+}
+
+//tier:long
+func TestConfirmationOfRetentionCoversStandby(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t)
+	a := p.first.start()
+	b := p.second.start()
+	a.write("old 1 %d", time.Now().AddDate(0, 0, -100).UnixMilli())
+	b.await("/api/v1/export?start=0&match[]=old", "old")
+
+	confirm := func(side *standbySide, retention string) {
+		target := admin.ConfirmRetentionPath + "?retention=" + retention
+		var seen struct{ Data engine.RetentionReduction }
+		require.NoError(t, json.Unmarshal([]byte(side.must(http.StatusOK, http.MethodPost, target, "")), &seen))
+		side.must(http.StatusBadRequest, http.MethodPost, target+"&id=other", "")
+		side.must(http.StatusOK, http.MethodPost, target+"&id="+seen.Data.ID, "")
+	}
+	restart := func(side *standbySide, retention string) {
+		require.NoError(t, side.stop())
+		side.flags["retention"] = retention
+		side.start()
+	}
+	const condition = `strandline_condition_active{condition="StrandlineRetentionReductionPending"} `
+
+	confirm(a, "30d")
+	for _, side := range []*standbySide{a, b} {
+		restart(side, "30d")
+		side.await("/api/v1/notifications", "An admin has confirmed")
+		side.await("/metrics", condition+"0")
+	}
+
+	restart(b, "20d")
+	b.await("/api/v1/notifications", "run `strandline retention confirm`")
+	b.await("/metrics", condition+"1")
+	confirm(b, "20d")
+	b.await("/metrics", condition+"0")
 }
 
 //tier:long

@@ -126,6 +126,8 @@ type Report struct {
 	Bytes int64 `json:"bytes,omitempty"`
 	// Starts describes the node's replicas at that run. Older versions do not set it.
 	Starts shardStarts `json:"starts,omitempty"`
+	// Confirms reports that the node's release honors confirmations. See ConfirmationKey.
+	Confirms bool `json:"confirms,omitempty"`
 }
 
 // gracePeriod delays a policy that deletes much stored data. The zero value is none.
@@ -210,6 +212,19 @@ type policyDecision struct {
 	pending  *Policy  // if not nil, no samples expire until this policy has taken effect
 	harmless policyID // see Report
 	behind   bool     // pending waits for this node's replicas
+}
+
+// awaitsNode reports whether a change has a grace period, but cannot take effect because a member is down.
+func (d *policyDecision) awaitsNode() bool {
+	return len(d.unreachable) > 0 && d.grace.Policy == d.wanted.id && d.wanted.id != d.policy.id
+}
+
+// announced returns the policy that is reported as pending, or nil.
+func (d *policyDecision) announced() *Policy {
+	if d.awaitsNode() { // the period keeps running, so the change can take effect as soon as the node returns
+		return d.wanted
+	}
+	return d.pending
 }
 
 // decidePolicy returns the next state of the records.

@@ -5,7 +5,7 @@
 // more needs one node. Any other needs every member, and a grace period if it deletes much data (grace.go). The
 // leader of each shard turns the policy into operations (cutoff.go, policy.go, downsample.go), which the caller commits.
 // A restore or a recovery suspends the size limit (suspend.go). If shards have different cutoffs, queries warn about the
-// period between them (incomplete.go).
+// period between them (incomplete.go). An admin can confirm that a grace period is intended (confirm.go).
 //
 // The package reads the shards but never changes them, and starts no goroutine. See ../../DESIGN.md.
 package retention

@@ -76,10 +76,7 @@ func (m *Manager) needsGrace(ctx context.Context, from, to *Policy, now time.Tim
 // The same applies if the count lacks memory or is postponed.
 func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.Time, held []bool, catchUp func() error) {
 	was, end := m.withheld.Load(), d.grace.end()
-	next, down := d.pending, len(d.unreachable) > 0 && d.grace.Policy == d.wanted.id && d.wanted.id != d.policy.id
-	if down { // the period keeps running, so the change can take effect as soon as the node returns
-		next = d.wanted
-	}
+	next, down := d.announced(), d.awaitsNode()
 	switch {
 	case next == nil:
 		m.withheld.Store(nil)

@@ -74,11 +74,12 @@ type Manager struct {
 	counted  []bool // heldShards when withheld was counted; nil if the count must be repeated
 	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
 
-	confirmed confirmation
+	periods   atomic.Pointer[map[periodKind]period] // the running grace periods; nil until the first updatePolicy
+	confirmed establishedPolicy
 }
 
-// confirmation is what the last successful updatePolicy has established.
-type confirmation struct {
+// establishedPolicy is what the last successful updatePolicy has established.
+type establishedPolicy struct {
 	policyRev        uint64 // of PolicyKey
 	largestPeerBytes int64  // see Report.Bytes
 }
@@ -87,7 +88,7 @@ type confirmation struct {
 func New(env *Env, s Settings, empty bool) *Manager {
 	m := &Manager{env: env}
 	m.settings.Store(&s)
-	m.report.Store(&Report{Settings: s.id(), New: empty})
+	m.report.Store(&Report{Settings: s.id(), New: empty, Confirms: true})
 	return m
 }
 
@@ -112,7 +113,9 @@ func (m *Manager) SetSettings(s Settings) (changed bool) {
 		return false
 	}
 	m.settings.Store(&s)
-	m.updateReport(func(r *Report) { *r = Report{Settings: s.id(), New: r.New, Bytes: r.Bytes, Starts: r.Starts} })
+	m.updateReport(func(r *Report) {
+		*r = Report{Settings: s.id(), New: r.New, Bytes: r.Bytes, Starts: r.Starts, Confirms: true}
+	})
 	return true
 }
 

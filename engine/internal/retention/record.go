@@ -186,6 +186,7 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 		r.Starts = m.localStarts()
 	})
 	m.recordCutoffs(ctx, d.policy, peers)
+	m.notePeriods(ctx, &d)
 	m.reportGrace(ctx, &d, now, held, catchUp)
 	m.reportWarnings(&d)
 	return d.policy, d.pending != nil, nil
@@ -193,7 +194,7 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 
 // confirm notes the revision of a policy that has been recorded, and the sizes that the other members have reported.
 func (m *Manager) confirm(p *Policy, peers map[string]*Report) {
-	m.confirmed = confirmation{}
+	m.confirmed = establishedPolicy{}
 	// If another node has changed the policy meanwhile, revision 0 makes every change of the shared cutoff fail.
 	if record := m.recordedPolicy(); record.policy.id == p.id {
 		m.confirmed.policyRev = record.first.Rev

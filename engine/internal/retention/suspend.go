@@ -73,6 +73,9 @@ func Suspension() model.Change {
 // immediately. It suspends the size limit even if the backup has none, because the configuration may have one. rev is the
 // revision of the records, and the result has the new one.
 func PrepareRestore(records []model.Record, rev uint64) ([]model.Record, uint64) {
+	// The backup may be restored to undo the reduction that was confirmed.
+	records = slices.DeleteFunc(records, func(r model.Record) bool { return r.Key == ConfirmationKey })
+
 	slices.SortFunc(records, func(a, b model.Record) int { return strings.Compare(a.Key, b.Key) })
 	rev++
 	return append(records, model.Record{Key: SuspendedKey, Value: Suspension().Value, Rev: rev}), rev

@@ -19,6 +19,8 @@ var tables = []declaration{
 	{"retention/size-cutoff", backedUp, notRestored, notMirrored},
 	{"retention/size-limit-suspended", backedUp, notRestored, notMirrored}, // A restore writes a new one.
 	{"objects/restored", notBackedUp, notRestored, notMirrored},            // Likewise.
+	{"retention/confirmed-periods", backedUp, notRestored, notMirrored},
+	{"alerts/retention-confirmation", backedUp, restored, mirroredAsState}, // retention.PrepareRestore removes it.
 
 	// The object store. A restored store must not claim the objects of the original.
 	{"objects/state", notBackedUp, notRestored, notMirrored},

@@ -1,10 +1,12 @@
 # The parts of the OpenAPI document that only the routes of this package use.
 parameters:
   block: {type: string, description: "Corrupt block, such as 3/0000000000000007.blk; if omitted, all corrupt blocks are listed"}
+  bytes: {type: string, description: "Value of retention-bytes, such as 500GiB, or 0 for no limit; if omitted, the configured value"}
   confirm: {type: boolean, description: Permanently discard the unreadable samples of the block}
   drained: {type: boolean, description: Plan to drain the node instead of adding it}
   force: {type: boolean, description: Remove a permanently lost node and discard its replicas}
   from: {type: string, description: Node that has the replica}
+  id: {type: string, description: "ID of the reduction to confirm, from a request without this parameter; if omitted, nothing is confirmed"}
   level: {type: integer, description: "Feature level; if omitted, the maximum that the server supports"}
   name: {type: string, description: Name of the backup}
   node: {type: string, description: Node name}

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // RetentionSettings converts the settings that were given to those of the engine, in which a negative value
@@ -27,8 +28,15 @@ func RetentionSettings(c config.RetentionSettings) engine.RetentionSettings {
 	return s
 }
 
-// proposedRetention returns the settings that this node would have after a proposal.
-func proposedRetention(current *config.Config, p *api.RetentionProposal) (s config.RetentionSettings, warnings []string, err error) {
+// ConfirmRetentionPath is the route that confirms a reduction of the retention.
+const ConfirmRetentionPath = "/api/v1/admin/retention/confirm"
+
+var errOtherReduction = errors.New("the retention settings or the policy in effect have changed since this ID was returned, or differ between nodes; " +
+	"nothing was confirmed, so review the change again")
+
+// proposedRetention returns the settings that this node would have after the proposal in a request.
+func proposedRetention(current *config.Config, params api.Params) (s config.RetentionSettings, warnings []string, err error) {
+	p := &api.RetentionProposal{Retention: params.Get("retention"), Rules: params.Get("rules"), Config: params.Get("config")}
 	s = current.RetentionSettings()
 	if p.Config != "" {
 		if s, warnings, err = current.RetentionWithFile(p.Config); err != nil {
@@ -47,13 +55,37 @@ func proposedRetention(current *config.Config, p *api.RetentionProposal) (s conf
 			return s, nil, api.BadParam("rules", err)
 		}
 	}
+	if bytes := params.Get("bytes"); bytes != "" {
+		c, err := config.Load(nil, map[string]string{"retention-bytes": bytes})
+		if err != nil {
+			return s, nil, api.BadParam("bytes", err)
+		}
+		s.Bytes = &c.RetentionBytes
+	}
 	return s, warnings, nil
+}
+
+// confirmRetention describes the reduction that the configured or the proposed settings cause, and confirms it if the
+// request has its ID.
+func (s *Service) confirmRetention(ctx context.Context, p api.Params) (any, error) {
+	settings, _, err := proposedRetention(s.Settings(), p)
+	if err != nil {
+		return nil, err
+	}
+
+	reduction, err := s.DB.ConfirmRetention(ctx, RetentionSettings(settings), p.Get("id"))
+	switch {
+	case errors.Is(err, engine.ErrBadRule):
+		return nil, api.BadParam("rules", err)
+	case errors.Is(err, model.ErrConflict):
+		return nil, api.BadParam("id", errOtherReduction)
+	}
+	return reduction, err
 }
 
 // retentionDryRun counts what the configured or the proposed retention rules would remove.
 func (s *Service) retentionDryRun(ctx context.Context, p api.Params) (any, error) {
-	proposal := &api.RetentionProposal{Retention: p.Get("retention"), Rules: p.Get("rules"), Config: p.Get("config")}
-	settings, warnings, err := proposedRetention(s.Settings(), proposal)
+	settings, warnings, err := proposedRetention(s.Settings(), p)
 	if err != nil {
 		return nil, err
 	}

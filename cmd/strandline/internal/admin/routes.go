@@ -61,9 +61,17 @@ func (s *Service) storageRoutes() []api.Route {
 			Methods: []string{"GET", "POST"}, Path: "/api/v1/admin/retention/dry_run",
 			Summary: "Count what each retention rule would remove",
 			Role:    auth.Admin, Group: "admin",
-			Params: "retention rules config", Strict: true,
+			Params: "retention rules bytes config", Strict: true,
 			Response: api.RetentionPreview{},
 			Data:     s.retentionDryRun, ReadsData: true,
+		},
+		{
+			Methods: []string{"POST"}, Path: ConfirmRetentionPath,
+			Summary: "Describe a reduction of the retention, or confirm that it is intended so that it raises no alert",
+			Role:    auth.Admin, Group: "admin",
+			Params: "retention rules bytes config id", Strict: true,
+			Response: api.Schema{Name: "RetentionReduction", Value: engine.RetentionReduction{}},
+			Data:     s.confirmRetention,
 		},
 		{
 			Methods: []string{"POST"}, Path: "/api/v1/admin/object_store/release",

@@ -84,7 +84,14 @@ var (
 		severity: critical,
 		scope:    perCluster,
 		summary:  "The retention settings will delete or downsample much of the stored history within an hour.",
-		remedy:   "Either the settings have changed, or much data is overdue after downtime or a restore. To keep the data, increase retention, retention-bytes or the periods in retention-rules, and reload now. The notifications in the web UI show the deadline. See `strandline manual retention`.",
+		remedy:   "Either the settings have changed, or much data is overdue after downtime or a restore. To keep the data, increase retention, retention-bytes or the periods in retention-rules, and reload now. If the deletion is intended, run `strandline retention confirm`. The notifications in the web UI show the deadline. See `strandline manual retention`.",
+	})
+
+	RetentionReductionConfirmed = declare(Condition{
+		name:     "StrandlineRetentionReductionConfirmed",
+		severity: notice,
+		summary:  "The retention settings will delete or downsample much of the stored history, and an admin has confirmed that.",
+		remedy:   "To keep the data, restore the previous settings and reload before the deadline.",
 	})
 
 	RetentionNotApplied = declare(Condition{

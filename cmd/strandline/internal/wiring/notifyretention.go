@@ -2,6 +2,7 @@ package wiring
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
@@ -18,12 +19,19 @@ func retentionProblems(db *engine.DB, stats *engine.Stats) (list []condition.Pro
 	unset, blocked, deleting := db.RetentionWarningsByKind()
 	add(condition.RetentionNotSet, unset...)
 	add(condition.RetentionNotApplied, blocked...)
-	add(condition.RetentionReductionPending, deleting...)
 	switch w := stats.Withheld; {
-	case w == nil && stats.RulesPending && len(list) == 0:
+	case w == nil && stats.RulesPending && len(list)+len(deleting) == 0:
 		add(condition.RetentionNotApplied, "The retention rules in effect differ from this node's retention-rules. Check that all nodes are upgraded and have the same rules.")
 	case w != nil && !w.Until.IsZero():
-		add(condition.RetentionReductionPending, graceNotification(w, stats.RulesPending || len(db.Retention().Rules) > 0))
+		deleting = append(slices.Clip(deleting), graceNotification(w, stats.RulesPending || len(db.Retention().Rules) > 0))
+	}
+
+	for _, text := range deleting {
+		if db.RetentionConfirmed() {
+			add(condition.RetentionReductionConfirmed, text+" An admin has confirmed that this is intended.")
+		} else {
+			add(condition.RetentionReductionPending, text+" If this is intended, run `strandline retention confirm`.")
+		}
 	}
 	return list
 }
