@@ -36,6 +36,8 @@ var (
 	// errForming: one of the two nodes belongs to no cluster yet, so there is nothing to say but
 	// hello.
 	errForming = fmt.Errorf("%w: the cluster is bootstrapping", rpc.ErrDown)
+	// errRestoring means that a node belongs to no cluster, and is about to restore a backup or is restoring it.
+	errRestoring = errors.New("the node is restoring a backup")
 )
 
 // Attempts to write.

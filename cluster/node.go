@@ -209,8 +209,8 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 
 	n.addresses = peers.NewAddressBook(n.opts.Peers)
 	n.outdated.logger = n.opts.Logger
-	n.refusedOthers = rate.NewLimiter(rate.Every(time.Minute), 4)
-	n.refusedUs = rate.NewLimiter(rate.Every(time.Minute), 4)
+	n.refusedOthers = newRefusalLimiter()
+	n.refusedUs = newRefusalLimiter()
 	n.peers = peers.NewPool(n.ctx, &n.wg, n.name, n.linkOptions(), n.handle)
 	n.clusterMap = &clusterMap{n: n, changeSignal: newChangeSignal()}
 	n.settings = settings.NewWatcher(n.peers, prober{n}, n.opts.Logger)
@@ -310,7 +310,7 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 // the end, because the position is the error code. Older nodes match the text, which must not change.
 var answeredErrors = []error{
 	wire.ErrLeaderUnreachable, model.ErrUnavailable, model.ErrOverloaded, model.ErrFailed, model.ErrReadOnly, model.ErrLimit, model.ErrConflict,
-	ErrIdentity, wire.ErrBehind, rpc.ErrMessage, model.ErrObjectStore, wire.ErrNeedsObjects, engine.ErrSplit,
+	ErrIdentity, wire.ErrBehind, rpc.ErrMessage, model.ErrObjectStore, wire.ErrNeedsObjects, engine.ErrSplit, errRestoring,
 }
 
 func (n *Node) fail(err error) { n.storage.fail(err) }

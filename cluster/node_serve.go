@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
@@ -18,6 +20,14 @@ import (
 
 // accept serves the other nodes' connections until the listener closes.
 func (n *Node) accept(ctx context.Context, ln net.Listener) {
+	acceptConnections(ln, n.opts.Logger, n.refusedOthers, func(conn net.Conn) error { return n.serve(ctx, conn) })
+}
+
+// newRefusalLimiter returns the limit on warnings about failed connections.
+func newRefusalLimiter() *rate.Limiter { return rate.NewLimiter(rate.Every(time.Minute), 4) }
+
+// acceptConnections calls serve concurrently for each connection until the listener closes, and waits for these calls.
+func acceptConnections(ln net.Listener, log *slog.Logger, warnings *rate.Limiter, serve func(net.Conn) error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for failures := 0; ; {
@@ -26,8 +36,8 @@ func (n *Node) accept(ctx context.Context, ln net.Listener) {
 			return
 		}
 		if err != nil { // the system lacks something for the moment, such as one more open file
-			if n.refusedOthers.Allow() {
-				n.opts.Logger.Warn("cluster: failed to accept a connection; retrying", "err", err)
+			if warnings.Allow() {
+				log.Warn("cluster: failed to accept a connection; retrying", "err", err)
 			}
 			failures++
 			time.Sleep(clock.Backoff(acceptPause, maxAcceptPause, failures))
@@ -35,8 +45,8 @@ func (n *Node) accept(ctx context.Context, ln net.Listener) {
 		}
 		failures = 0
 		wg.Go(func() {
-			if err := n.serve(ctx, conn); err != nil {
-				n.opts.Logger.Debug("cluster: connection closed", "from", conn.RemoteAddr(), "err", err)
+			if err := serve(conn); err != nil {
+				log.Debug("cluster: connection closed", "from", conn.RemoteAddr(), "err", err)
 			}
 		})
 	}

@@ -18,6 +18,14 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
+// HasStore reports whether dir is a data directory. The files of an interrupted restore are not.
+//
+// Server only.
+func HasStore(fsys vfs.FS, dir string) (bool, error) {
+	names, err := datadir.ListDir(orOS(fsys), dir)
+	return slices.Contains(names, datadir.FormatName) && !slices.Contains(names, datadir.RestoringName), err
+}
+
 // VerifyBackup reads an entire backup, verifies the size and checksum of each file and everything
 // that Check verifies, and reports each problem with the path of its file. It returns an error only
 // if there is no backup or the verification could not run.

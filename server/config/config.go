@@ -121,6 +121,7 @@ type Config struct {
 
 	Kafka       Kafka
 	ObjectStore ObjectStore
+	Restore     Restore
 	Objectives  []slo.Objective
 
 	values         map[string]string // as written, by name; URLs may contain secrets
@@ -177,6 +178,7 @@ func Load(file []byte, flags map[string]string) (*Config, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	c.Restore.connectLike(&c.ObjectStore)
 	if c.Isolated {
 		c.isolate()
 	}
@@ -223,7 +225,7 @@ func (c *Config) relations() (errs []error) {
 	if c.ColdAfter < c.WarmAfter {
 		errs = append(errs, fmt.Errorf("cold-after: %w: must not be less than warm-after", ErrBadValue))
 	}
-	return slices.Concat(errs, c.checkAccess(), c.Kafka.check(), c.ObjectStore.check(), c.checkRetentionRules())
+	return slices.Concat(errs, c.checkAccess(), c.Kafka.check(), c.ObjectStore.check(c.Restore.From.URL != ""), c.Restore.check(), c.checkRetentionRules())
 }
 
 // IsSet reports whether a setting was given in the file or as a flag.

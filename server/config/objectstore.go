@@ -24,7 +24,7 @@ type ObjectStore struct {
 
 func objectStore() []Setting {
 	return []Setting{
-		{Name: "object-store-url", Type: "url", Help: "Location of continuous backups and of the object-store tier: `s3://bucket/prefix`, or `file:///path` for a mounted directory. Must be the same on every node.", set: storeURL},
+		{Name: "object-store-url", Type: "url", Help: "Location of continuous backups and of the object-store tier: `s3://bucket/prefix`, or `file:///path` for a mounted directory. Must be the same on every node.", set: storeURL(func(c *Config) *string { return &c.ObjectStore.URL })},
 		{Name: "object-store-endpoint", Type: "url", Help: "URL of an S3-compatible service. Defaults to `AWS_ENDPOINT_URL`, or to Amazon S3.", set: webURL(func(c *Config) *string { return &c.ObjectStore.Endpoint })},
 		{Name: "object-store-region", Type: "string", Help: "Region of the bucket. Defaults to `AWS_REGION`, or to the region that the service reports.", set: text(func(c *Config) *string { return &c.ObjectStore.Region }, true)},
 		{Name: "object-store-addressing-style", Type: "string", Default: "auto", Help: "How requests name the bucket: `path` (in the URL's path), `virtual` (in the host name), or `auto`, which is virtual for Amazon S3, Google Cloud Storage and Alibaba Cloud OSS, and path for other services.", set: oneOf(func(c *Config) *string { return &c.ObjectStore.AddressingStyle }, "auto", "path", "virtual")},
@@ -38,14 +38,17 @@ func objectStore() []Setting {
 	}
 }
 
-// storeURL reads object-store-url. Its error omits the value, which may contain a password.
-func storeURL(c *Config, s string) error {
-	u, err := url.Parse(s)
-	if s != "" && (err != nil || u.User != nil || u.RawQuery != "" || u.Scheme != "s3" && u.Scheme != "file") {
-		return errors.New("expected s3://bucket/prefix or file:///path, without credentials or parameters")
+// storeURL reads the location of an object store. Its error omits the value, which may contain a password.
+func storeURL(field func(*Config) *string) setter {
+	return func(c *Config, s string) error {
+		u, err := url.Parse(s)
+		if s != "" && (err != nil || u.User != nil || u.RawQuery != "" || u.Scheme != "s3" && u.Scheme != "file") {
+			return errors.New("expected s3://bucket/prefix or file:///path, without credentials or parameters")
+		}
+
+		*field(c) = s
+		return nil
 	}
-	c.ObjectStore.URL = s
-	return nil
 }
 
 func storeEncryption(c *Config, s string) error {
@@ -99,10 +102,12 @@ func objectStoreSection(table map[string]func(*yaml.Node) []error) func(*yaml.No
 	return func(n *yaml.Node) []error { return mapping(n, "object-store: ", section) }
 }
 
-func (o *ObjectStore) check() []error {
+// check returns the invalid combinations. restores reports that restore-from uses the endpoint too.
+func (o *ObjectStore) check(restores bool) []error {
+	unusedEndpoint := o.Endpoint != "" && !restores
 	var problem string
 	switch bucketOnly := o.Encryption != "" || o.StorageClass != ""; {
-	case o.URL == "" && (o.BackupKeep > 0 || o.TierAfter > 0 || o.Endpoint != "" || bucketOnly):
+	case o.URL == "" && (o.BackupKeep > 0 || o.TierAfter > 0 || unusedEndpoint || bucketOnly):
 		problem = "url is missing"
 	case o.KMSKeyID != "" && o.Encryption != "sse-kms":
 		problem = "kms-key-id requires encryption: sse-kms"

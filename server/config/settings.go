@@ -31,7 +31,7 @@ func Settings() []Setting {
 		topic("Kafka", kafka()),
 		topic("Relabeling", relabeling()),
 		topic("Storage", storing()),
-		topic("Backup", backups()),
+		topic("Backup", slices.Concat(backups(), restoring())),
 		topic("Standby", standby()),
 		topic("Object store", objectStore()),
 		topic("Query", querying()),

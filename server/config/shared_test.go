@@ -16,6 +16,7 @@ func perNodeSettings() map[string]string {
 	return map[string]string{
 		"identity and placement":           "listen external-url cluster-node cluster-listen cluster-advertise cluster-zone cluster-weight",
 		"used only to bootstrap or join":   "shards cluster-expected-nodes cluster-peers cluster-join cluster-without cluster-founding cluster-idle-when-removed",
+		"used only for an empty directory": "restore-from restore-store-id restore-time restore-replaces restore-allow-missing",
 		"one node holds the whole cluster": "max-feature-level",
 		"local files and tiers":            "data dashboards audit-log warm-dir cold-dir warm-after cold-after backup-dir backup-schedule backup-rate backup-keep",
 		"the node's listeners":             "insecure tls-cert tls-key tls-client-ca hosts cors-origin live-origins live-client-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca",

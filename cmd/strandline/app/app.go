@@ -124,6 +124,12 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 	if env.cfg.ClusterIdleWhenRemoved && cluster.WasRemoved(vfs.OS{}, env.cfg.Data) && !c.embedded {
 		return idle(ctx, env, front, requests)
 	}
+	if env.cfg.Restore.From.URL != "" {
+		restore := func(ctx context.Context) error { return restoreIfEmpty(ctx, env) }
+		if completed, err := serveHealthDuring(ctx, front, requests, errRestoring, restore); !completed {
+			return err
+		}
+	}
 
 	// 3. Start the storage engine, and accept writes while it replays the WAL.
 	starting, err := startEngine(env, all.Core)
