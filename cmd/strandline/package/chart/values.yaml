@@ -183,6 +183,20 @@ objectStore:
   # Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   existingSecret: ""
 
+# Restore a continuous backup if all volumes are empty. A volume that has data is never changed, and a pod with a new
+# volume joins an existing cluster. See "Restoring from the bucket" in `strandline manual kubernetes`.
+restore:
+  # s3://bucket/prefix. The endpoint, the region and the credentials are those of objectStore.
+  from: ""
+  # Store ID of the backup, if the prefix contains more than one.
+  storeId: ""
+  # Point in time, such as 2026-01-31T09:15:00Z. If empty, the latest point is restored.
+  time: ""
+  # ID of the newest store in objectStore.url, if you restore an older one.
+  replaces: ""
+  # If objects of the backup are lost, restore the remaining data.
+  allowMissing: false
+
 # Server settings, such as `retention: 1y` or `oidc-providers`. They override those of the chart, but tokens are added.
 # A setting that is null is omitted.
 config: {}

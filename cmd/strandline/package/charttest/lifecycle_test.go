@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// TestLifecycle runs three releases concurrently, because they mostly wait. A client writes to each of them.
+// TestLifecycle runs four releases concurrently, because they mostly wait. A client writes to each of them.
 func TestLifecycle(t *testing.T) {
 	needTools(t)
 	c := startControlPlane(t)
@@ -52,6 +52,7 @@ func TestLifecycle(t *testing.T) {
 		})
 	})
 	t.Run("kube-prometheus-stack", func(t *testing.T) { testStack(t, c) })
+	t.Run("restore", func(t *testing.T) { testRestore(t, c) })
 }
 
 // onlyKubelets omits the API server's metrics, which are expensive.

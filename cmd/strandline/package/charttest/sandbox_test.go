@@ -78,6 +78,15 @@ func newSandbox(ctx context.Context, c *controlPlane, pod *corev1.Pod) (*sandbox
 	if limit := container.Resources.Limits.Memory().Value(); limit > 0 {
 		s.env = append(s.env, fmt.Sprint("GOMEMLIMIT=", limit))
 	}
+	for _, from := range container.EnvFrom {
+		secret, err := c.client.CoreV1().Secrets(pod.Namespace).Get(ctx, from.SecretRef.Name, metav1.GetOptions{})
+		if err != nil {
+			return nil, err
+		}
+		for name, value := range secret.Data {
+			s.env = append(s.env, name+"="+string(value))
+		}
+	}
 	var variables []string
 	for _, e := range container.Env {
 		switch from := e.ValueFrom; {

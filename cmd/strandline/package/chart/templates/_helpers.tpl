@@ -128,6 +128,11 @@ securityContext:
 {{- if and (not .Values.objectStore.url) (or .Values.objectStore.backupKeep .Values.objectStore.tierAfter) }}
 {{- fail "objectStore.backupKeep and objectStore.tierAfter require objectStore.url" }}
 {{- end }}
+{{- with .Values.restore }}
+{{- if and $.Release.IsInstall (not .from) (or .storeId .time .replaces .allowMissing) }}
+{{- fail "restore.storeId, restore.time, restore.replaces and restore.allowMissing require restore.from" }}
+{{- end }}
+{{- end }}
 {{- if and .Values.persistence.retentionPercent (or .Values.objectStore.tierAfter (get .Values.config "object-store-tier-after")) }}
 {{- fail "persistence.retentionPercent cannot be combined with objectStore.tierAfter, because retention-bytes also counts and deletes the blocks in the bucket" }}
 {{- end }}

@@ -65,6 +65,16 @@ spec:
         - --cluster-tls-key=/etc/strandline-certs/{{ $certificate }}.key
         - --cluster-tls-ca=/etc/strandline-certs/ca.crt
         {{- end }}
+        {{- with .Values.restore }}
+        {{- if .from }}
+        # The server restores only into an empty volume, and only if no other pod belongs to a cluster.
+        {{- range $flag, $value := dict "from" .from "store-id" .storeId "time" .time "replaces" .replaces "allow-missing" .allowMissing }}
+        {{- if $value }}
+        - {{ printf "--restore-%s=%v" $flag $value | quote }}
+        {{- end }}
+        {{- end }}
+        {{- end }}
+        {{- end }}
         env:
         - name: POD_NAME
           valueFrom:

@@ -7,6 +7,12 @@ metadata:
 apiVersion: v1
 kind: Namespace
 metadata:
+  name: restore
+  labels: {pod-security.kubernetes.io/enforce: restricted, pod-security.kubernetes.io/warn: restricted}
+---
+apiVersion: v1
+kind: Namespace
+metadata:
   name: scaling
   labels: {pod-security.kubernetes.io/enforce: restricted, pod-security.kubernetes.io/warn: restricted}
 ---
