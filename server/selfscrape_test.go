@@ -143,6 +143,7 @@ func TestSelfScrapeMarksRemovedNodeAsStale(t *testing.T) {
 		for _, node := range []string{"n2", "n3"} {
 			b.Add(labels.FromStrings("__name__", "up", "instance", "i", "job", "strandline", "node", node), time.Now(), 0)
 		}
+		b.Add(labels.FromStrings("__name__", "up", "instance", "i", "job", "strandline", "node", "n3", "cluster", "other"), time.Now(), 0)
 		_, err = store.Append(t.Context(), &b)
 		require.NoError(t, err)
 		removal := time.Now().Add(15 * time.Second)
@@ -159,8 +160,11 @@ func TestSelfScrapeMarksRemovedNodeAsStale(t *testing.T) {
 		res, err := engine.Instant(t.Context(), "up == 0", time.Now(), query.QueryOptions{})
 		require.NoError(t, err)
 		defer res.Close()
-		require.Len(t, res.Value, 1)
-		require.Equal(t, "n2", res.Value.(promql.Vector)[0].Metric.Get("node"))
+		var down []string
+		for _, sample := range res.Value.(promql.Vector) {
+			down = append(down, sample.Metric.Get("cluster")+"/"+sample.Metric.Get("node"))
+		}
+		require.ElementsMatch(t, []string{"/n2", "other/n3"}, down)
 	})
 }
 

@@ -134,7 +134,11 @@ func (s *SelfScrape) upSeries(ctx context.Context, node string, now time.Time) (
 		&labels.Matcher{Type: labels.MatchEqual, Name: "job", Value: s.job()},
 		&labels.Matcher{Type: labels.MatchEqual, Name: "node", Value: node})
 	for set.Next() {
-		keys = append(keys, string(model.AppendKey(nil, set.At().Labels())))
+		// A series with further labels is about a node of another installation.
+		ls := set.At().Labels()
+		if labels.Equal(ls, upOf(s.targetOf(ls.Get("instance"), node))) {
+			keys = append(keys, string(model.AppendKey(nil, ls)))
+		}
 	}
 	return keys, set.Err()
 }
