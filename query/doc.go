@@ -29,7 +29,7 @@
 //
 // A query reads only the series in the scope of its context (package scope). [Scoped] adds the scope to each
 // storage request, and the expression is not rewritten, so absent() and error messages do not change. The
-// scope is also part of each cache key and each fragment.
+// scope is also part of each cache key and each fragment. A query whose scope has a filter is not pushed down.
 //
 // # Limits and statistics
 //

@@ -127,8 +127,9 @@ func (e *Engine) planSettings(stmt *syntax.Statement, o *QueryOptions, within *s
 	if e.pairs != nil {
 		s.ReplicaLabel = e.pairs.label
 	}
-	// The statistics per step would lack the work of the other nodes.
-	s.PushDown = e.cluster.Cluster != nil && !s.StepStats && e.cluster.Cluster.Elsewhere()
+	// The statistics per step would lack the work of the other nodes, and these cannot apply a filter.
+	needsLocal := s.StepStats || within.HasFilter()
+	s.PushDown = e.cluster.Cluster != nil && !needsLocal && e.cluster.Cluster.Elsewhere()
 	s.Repeated = s.PushDown && stmt.Interval == 0 && c.IsPrepared(cache.Key{Text: stmt.Text, Scope: s.Scope})
 	return s
 }

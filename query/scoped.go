@@ -67,9 +67,19 @@ func (s scopedReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest
 		return nil, err
 	}
 	sels, err := s.r.SelectAll(ctx, all)
-	if err != nil || len(all) == len(reqs) {
-		return sels, err
+	if err != nil {
+		return nil, err
 	}
+
+	if within := scope.Of(ctx); within.HasFilter() {
+		for _, sel := range sels {
+			keepMatching(sel, within)
+		}
+	}
+	if len(all) == len(reqs) {
+		return sels, nil
+	}
+
 	out, rest := make([]*model.Selection, len(reqs)), sels
 	for k, n := range counts {
 		out[k], rest = model.MergeSelections(rest[:n]), rest[n:]
@@ -81,8 +91,23 @@ func (s scopedReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest
 	return out, nil
 }
 
+// keepMatching removes the series outside a scope from a selection.
+func keepMatching(sel *model.Selection, within *scope.Scope) {
+	var kept []model.Series
+	for _, series := range sel.Series {
+		if within.Matches(series.Labels()) {
+			kept = append(kept, series)
+		}
+	}
+	sel.Series = kept
+}
+
 // SelectStreams implements model.StreamReader.
 func (s scopedReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
+	if scope.Of(ctx).HasFilter() {
+		return model.Streams(s.SelectAll(ctx, reqs))
+	}
+
 	all, counts, err := restrict(ctx, reqs...)
 	if err != nil {
 		return nil, err

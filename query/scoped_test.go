@@ -44,6 +44,20 @@ func TestScopedFragments(t *testing.T) {
 	require.EqualValues(t, 3, s.asked.Swap(0))
 }
 
+func TestFilteredScopeIsNotPushedDown(t *testing.T) {
+	store := querytest.New()
+	load(t, store, 50, 2)
+	selector := []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "i", "1.")}
+	filtered := scope.Filtered(selector, "not 15", func(ls labels.Labels) bool { return ls.Get("i") != "15" })
+	require.False(t, filtered.Contains(scope.New(selector)))
+	require.False(t, filtered.Covers(map[string]string{"i": "15"}))
+
+	e, s := spreadEngine(t, store, 3, nil)
+	require.Equal(t, 9.0, scalarOf(scope.With(t.Context(), filtered), t, e, "count(m)"))
+	require.Equal(t, 1.0, scalarOf(scope.With(t.Context(), filtered), t, e, `absent(m{i="15"})`))
+	require.Zero(t, s.asked.Load())
+}
+
 func TestSeriesLimitCountsTheScopeOnce(t *testing.T) {
 	store := querytest.New()
 	load(t, store, 50, 2)

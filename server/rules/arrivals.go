@@ -182,7 +182,7 @@ func (a *Arrivals) inputOf(g *GroupSpec, access *auth.Access) arrival.Group {
 	out := arrival.Group{ID: g.id(), Schedule: g.schedule(), NoWait: g.hasOffset()}
 	for i := range g.Rules {
 		r := &g.Rules[i]
-		within := access.For(r.Query).Reads
+		within := g.restrictInput(access.For(r.Query)).Reads
 		out.Input += xxhash.Sum64String(within.String() + r.Query)
 		for _, in := range r.inputs() {
 			s := arrival.Selector{Matchers: in.Matchers, Scope: within, Offset: max(in.Offset, 0)}

@@ -32,3 +32,18 @@ func (g *GroupSpec) confine(owner *auth.Access) *auth.Access {
 	access.Owns = owner.Owns.Narrow(g.within)
 	return &access
 }
+
+// RestrictInput makes the expressions and templates of a group of alerting rules read only the series in a scope.
+// Unlike Confine, it does not change the labels of the alerts, which need not be in the scope.
+func RestrictInput(g *GroupSpec, input *scope.Scope) { g.input = input }
+
+// restrictInput returns the access with which the group reads its input. access must be a result of auth.Access.For.
+func (g *GroupSpec) restrictInput(access *auth.Access) *auth.Access {
+	if g.input == nil {
+		return access
+	}
+
+	restricted := *access
+	restricted.Reads = access.Reads.Narrow(g.input)
+	return &restricted
+}

@@ -65,11 +65,11 @@ func (g *group) runRule(ctx context.Context, r *rule, it *iteration) (o outcome)
 	}
 
 	access := it.access.For(r.spec.Query)
-	ruleCtx := g.o.contextOf(ctx, access)
 	if r.lacksStartTimes && it.unsynced == nil {
-		g.readStartTimes(ruleCtx, r)
+		g.readStartTimes(g.o.contextOf(ctx, access), r)
 	}
 
+	ruleCtx := g.o.contextOf(ctx, g.spec.restrictInput(access))
 	n, applied, err := g.evaluateRule(context.WithValue(ruleCtx, notesKey{}, &o.notes), r, it, partial)
 	it.samples += n
 	o.err = err

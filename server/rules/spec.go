@@ -61,6 +61,8 @@ type GroupSpec struct {
 	untrusted bool
 	// within is nil unless the group is restricted to these series; see Confine.
 	within *scope.Scope
+	// input is nil unless the expressions read only these series; see RestrictInput.
+	input *scope.Scope
 	// invalid is why this node cannot load the document. The rules then have only their text, to be listed.
 	invalid error
 	// local means that every node evaluates the group on its own metrics; see Options.Gatherer.
@@ -80,7 +82,7 @@ func (g *GroupSpec) Key() string {
 func (g *GroupSpec) equal(o *GroupSpec) bool {
 	if g.Key() != o.Key() || g.File != o.File || g.Origin.owner() != o.Origin.owner() || text(g.invalid) != text(o.invalid) ||
 		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || g.within.String() != o.within.String() || len(g.Rules) != len(o.Rules) ||
-		g.subscription != o.subscription || g.explicitOffset != o.explicitOffset {
+		g.subscription != o.subscription || g.explicitOffset != o.explicitOffset || g.input.String() != o.input.String() {
 		return false
 	}
 	for i := range g.Rules {

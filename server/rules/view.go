@@ -78,7 +78,7 @@ func (c *Catalog) ViewOf(ctx context.Context, params routing.Params, expr string
 		access = g.Origin.SavedAccess()
 	}
 	expr = cmp.Or(v.Expr, expr)
-	err = c.whileParsing(ctx, expr, func() { access = g.confine(access).For(expr) })
+	err = c.whileParsing(ctx, expr, func() { access = g.restrictInput(g.confine(access).For(expr)) })
 	return access, err
 }
 

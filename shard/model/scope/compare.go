@@ -24,6 +24,10 @@ func (u union) contains(other union) bool {
 	if u.text == other.text {
 		return true
 	}
+	if u.filter != nil {
+		return false
+	}
+
 	for _, inner := range other.selectors {
 		if !slices.ContainsFunc(u.selectors, func(outer []*labels.Matcher) bool { return implies(inner, outer) }) {
 			return false

@@ -13,6 +13,10 @@ func (s *Scope) Covers(known map[string]string) bool {
 	if s == nil {
 		return true
 	}
+	if s.HasFilter() {
+		return false
+	}
+
 	canFail := func(m *labels.Matcher) bool {
 		value, ok := known[m.Name]
 		return !ok || !m.Matches(value)

@@ -24,6 +24,7 @@ type union struct {
 	selectors [][]*labels.Matcher
 	merged    [][]*labels.Matcher // equivalent to selectors, but possibly fewer
 	text      string
+	filter    func(labels.Labels) bool // nil, or a further condition; see Filtered
 }
 
 // Parse returns the scope of the series that match any of the selectors. An empty list is an error, so
@@ -54,6 +55,23 @@ func New(selector []*labels.Matcher, more ...[]*labels.Matcher) *Scope {
 		u.text = "(" + u.text + ")"
 	}
 	return intersect([]union{u})
+}
+
+// Filtered returns the scope of the series that match a selector and a filter, for a condition that matchers cannot express.
+// The name identifies the filter in the text of the scope. The filter is called concurrently, and must not retain the labels.
+//
+// A filter cannot be sent to another node, and only Matches applies it. Such a scope is therefore suitable for
+// selecting series, but not for listing labels, reading exemplars or following a feed.
+func Filtered(selector []*labels.Matcher, name string, filter func(labels.Labels) bool) *Scope {
+	u := New(selector).unions[0]
+	u.text += " where " + name
+	u.filter = filter
+	return intersect([]union{u})
+}
+
+// HasFilter reports whether the scope is narrower than its selectors; see Filtered.
+func (s *Scope) HasFilter() bool {
+	return s != nil && slices.ContainsFunc(s.unions, func(u union) bool { return u.filter != nil })
 }
 
 // Narrow returns the scope of the series that are in both s and other.
@@ -93,6 +111,9 @@ func (s *Scope) Matches(lset labels.Labels) bool {
 		if !slices.ContainsFunc(u.selectors, func(ms []*labels.Matcher) bool { return labels.Selector(ms).Matches(lset) }) {
 			return false
 		}
+		if u.filter != nil && !u.filter(lset) {
+			return false
+		}
 	}
 	return true
 }
@@ -125,7 +146,7 @@ func (s *Scope) String() string {
 	return s.text
 }
 
-// FromString is the inverse of String.
+// FromString is the inverse of String. It fails for a scope with a filter.
 func FromString(text string) (s *Scope, err error) {
 	var selectors []string
 	for rest, more := text, text != ""; more; {

@@ -42,6 +42,7 @@ type entry struct {
 	id       int
 	scope    string
 	unions   [][][]*labels.Matcher // of the scope
+	filtered *scope.Scope          // the scope if it has a filter, and otherwise nil
 	matchers []*labels.Matcher
 	text     string // of the matchers
 	readers  []reader
@@ -158,6 +159,9 @@ func (x *index) addToList(list []*entry, within *scope.Scope, matchers []*labels
 		return x.addToList(list, within, nil, r)
 	}
 	e := &entry{id: len(x.entries), scope: within.String(), unions: within.Unions(), matchers: matchers, text: text, readers: []reader{r}}
+	if within.HasFilter() {
+		e.filtered = within
+	}
 	x.entries = append(x.entries, e)
 	return append(list, e)
 }
@@ -218,5 +222,5 @@ func (e *entry) matches(ls seriesLabels) bool {
 			return false
 		}
 	}
-	return ls.matches(e.matchers)
+	return ls.matches(e.matchers) && (e.filtered == nil || e.filtered.Matches(labels.New(ls...)))
 }
