@@ -80,9 +80,11 @@ func collectorProblems(p collect.Problems) []condition.Problem {
 
 func (f *collectFeature) startTasks(*services) (stop func()) { return f.Close }
 
-func (f *collectFeature) reload(_ *services, c *settings) {
+func (f *collectFeature) reload(s *services, c *settings) {
 	parser, defaults := ruleDefaults(c.Config)
-	f.Reload(c.collection, collect.Rules{Groups: withoutUnchangedCopies(c.groups), Parser: parser, Defaults: defaults})
+	groups := withoutUnchangedCopies(c.groups)
+	s.ownSeries.restrictBuiltInAlerts(groups)
+	f.Reload(c.collection, collect.Rules{Groups: groups, Parser: parser, Defaults: defaults})
 }
 
 // scrapeCluster implements collect.Cluster.

@@ -77,6 +77,7 @@ func readIsolationChecks() isolationChecks {
 		"/federate":                   {`match[]={job="api"}&match[]=m`},
 		"/api/v1/metrics/realtime":    {"metrics=m,only_sid00_total"},
 		"/api/v1/status/tsdb":         {"limit=100&SPAN", "match[]=m&SPAN"},
+		"/api/v1/status/own_series":   {""},
 		"/api/v1/features":            {""},
 		"/version":                    {""},
 	} {

@@ -10,6 +10,7 @@ func (s *services) extendScrape(scrape *server.SelfScrape) {
 		return
 	}
 
+	scrape.Appender = s.ownSeries.Observing(scrape.Appender)
 	scrape.Replaced = func() bool { return s.standby.CheckWrite() != nil }
 	if node := s.store.cluster; node != nil {
 		scrape.Down = node.Down

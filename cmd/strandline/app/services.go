@@ -30,6 +30,7 @@ type services struct {
 	admin       adminFeature
 	tenants     tenantFeature
 	remoteWrite remoteWriteFeature
+	ownSeries   ownSeriesFeature
 	rules       ruleFeature
 	collection  collectFeature
 }
@@ -53,6 +54,7 @@ func (s *services) features() (first, early, last []feature) {
 		&s.admin,
 		&s.tenants,
 		&s.remoteWrite,
+		&s.ownSeries,
 	}
 	last = []feature{
 		dashboardFeature{},

@@ -71,6 +71,9 @@ var tables = []declaration{
 	{"alerts/state/", backedUp, restored, mirroredAsState},
 	{"webhook/out/", backedUp, restored, mirroredAsState},
 
+	// The server's own series. The history that they describe is in backups and on the standby too.
+	{"rules/own-series", backedUp, restored, mirroredAsState},
+
 	// Drops of metrics and labels.
 	{"drops/", backedUp, restored, mirroredAsDocument},
 	{"drop-changes/", backedUp, restored, mirroredAsState},

@@ -9,6 +9,8 @@
 //
 // The two files are generated: go test ./cmd/strandline/internal/condition -rewrite
 //
+// An expression reads only the series of this installation, without any matchers for that; see package ownseries.
+//
 // One cause raises alerts of one name, which Alertmanager can group. An alert about a symptom has an "unless" for each
 // cause with its own alert. Routes and silences depend on the names and labels of released alerts, so these must not change.
 //
