@@ -1,7 +1,10 @@
 package e2e
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -150,9 +153,34 @@ func TestDashboardOverfull(t *testing.T) {
 //tier:browser
 func TestDashboardBanner(t *testing.T) {
 	t.Parallel()
-	s := servePage(t, t.TempDir(), "--self-scrape-interval=1s")
+	// Only the server's own series count, and those of its former address receive no other samples.
+	dir := t.TempDir()
+	s := servePage(t, dir, "--self-scrape-interval=1h")
+	var scrapes []struct {
+		Metric map[string]string
+		Value  [2]json.Number
+	}
+	awaitOwnSeries(t, s)
+	await(t, "the only scrape", func() error {
+		err := query(t.Context(), s.base, "query", url.Values{"query": {"round(timestamp(strandline_read_only) * 1000)"}}, &scrapes)
+		if err == nil && len(scrapes) == 0 {
+			return errors.New("not stored yet")
+		}
+		return err
+	})
+	former := scrapes[0].Metric["instance"]
+	scrapedAt, err := scrapes[0].Value[1].Int64()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.kill(t)
+	s = servePage(t, dir, "--self-scrape-interval=1s")
+
 	now := time.Now()
-	full := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "strandline_read_only"}, {Name: "instance", Value: "n1"}}}
+	labelsOf := func(instance string) []prompb.Label {
+		return []prompb.Label{{Name: "__name__", Value: "strandline_read_only"}, {Name: "instance", Value: instance}, {Name: "job", Value: "strandline"}}
+	}
+	full := prompb.TimeSeries{Labels: labelsOf(former)}
 	for ago := 10 * time.Minute; ago >= 0; ago -= time.Minute {
 		v := 0.0
 		if ago <= 4*time.Minute {
@@ -160,12 +188,17 @@ func TestDashboardBanner(t *testing.T) {
 		}
 		full.Samples = append(full.Samples, prompb.Sample{Value: v, Timestamp: now.Add(-ago).UnixMilli()})
 	}
-	if status, text := sendV1(t, s.base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{full}}); status/100 != 2 {
+	full.Samples = append(full.Samples, prompb.Sample{Value: 1, Timestamp: scrapedAt}) // replaces the scraped value
+	foreign := prompb.TimeSeries{Labels: labelsOf("test:9595"), Samples: full.Samples}
+	if status, text := sendV1(t, s.base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{full, foreign}}); status/100 != 2 {
 		t.Fatal(status, text)
 	}
 	p := newTab(t)
 	p.open(s.base + "/dashboards?id=go")
-	p.await("word of the full disk", `document.querySelector('.banner').innerText.includes('n1 is rejecting writes because its disk is almost full (since ')`)
+	p.await("word of the full disk", `document.querySelector('.banner').innerText.includes('`+former+` is rejecting writes because its disk is almost full (since ')`)
+	if strings.Contains(p.read(`document.querySelector('.banner').innerText`), "test:9595") {
+		t.Error("the banner reports another installation")
+	}
 	p.await("data", `document.querySelectorAll('.key li').length > 0`)
 	s.kill(t)
 	p.await("word of the break", `document.querySelector('.banner').innerText.includes("is unreachable. Showing data as of ")`)
@@ -286,4 +319,37 @@ func TestDashboardEditor(t *testing.T) {
 	if got := p.read(`faults.join()`); got != "" {
 		t.Errorf("the page did what it must not: %s", got)
 	}
+}
+
+//tier:browser
+func TestServerDashboardIgnoresOtherServers(t *testing.T) {
+	t.Parallel()
+	s := servePage(t, t.TempDir(), "--self-scrape-interval=1s")
+	awaitOwnSeries(t, s)
+
+	var request prompb.WriteRequest
+	for _, name := range []string{"strandline_head_series", "strandline_read_only"} {
+		request.Timeseries = append(request.Timeseries, prompb.TimeSeries{
+			Labels:  []prompb.Label{{Name: "__name__", Value: name}, {Name: "instance", Value: "test:9595"}, {Name: "job", Value: "strandline"}},
+			Samples: []prompb.Sample{{Value: 1, Timestamp: time.Now().Add(-time.Minute).UnixMilli()}},
+		})
+	}
+	if status, text := sendV1(t, s.base, &request); status/100 != 2 {
+		t.Fatal(status, text)
+	}
+
+	p := newTab(t)
+	p.open(s.base + "/dashboards?id=server")
+	p.await("that the server accepts writes", `/Accepting writes[^A-Za-z]*Yes/.test(document.querySelector('main').innerText)`)
+}
+
+// awaitOwnSeries waits until a server has recorded which series are its own.
+func awaitOwnSeries(t *testing.T, s *strandline) {
+	await(t, "the record of the own series", func() error {
+		var matchers []struct{}
+		if err := getJSON(t.Context(), s.base+"/api/v1/status/own_series", &matchers); err != nil || len(matchers) > 0 {
+			return err
+		}
+		return errors.New("not stored yet")
+	})
 }

@@ -42,7 +42,7 @@ export function Cluster(): JSX.Element {
 
 /** Problems, nodes, shards, queries and limits. */
 function ServerStatus({ address, show, top }: { address: URL, show: Show, top: JSX.Element }): JSX.Element {
-  const { settings, runtime, status, pair, storesMetrics, health, found, checked } = useOverview(useSilences())
+  const { settings, runtime, status, pair, storesMetrics, ownSelector, health, found, checked } = useOverview(useSilences())
   const version = useVersion()
   const { full } = useVariant()
   const me = settings.data?.['cluster-node'] ?? ''
@@ -57,12 +57,12 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     </p>}
     {pair && <Standby status={pair} />}
     {backup !== '' && <p class="note">{backup}</p>}
-    {full && settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={storesMetrics} standby={isStandby(pair)} />}
+    {full && settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={storesMetrics} ownSelector={ownSelector} standby={isStandby(pair)} />}
     {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
     {status.data?.split && <SplitProgress split={status.data.split} />}
     {status.data?.split && status.data.recommendedShards !== undefined && <SplitAdvice shards={status.data.split.shards} recommended={status.data.recommendedShards} />}
-    {settings.data && <RemoteWrite node={me} stores={storesMetrics} />}
+    {settings.data && <RemoteWrite node={me} stores={storesMetrics} ownSelector={ownSelector} />}
     <ActiveQueries />
     <Budget />
     {full && <Jobs />}

@@ -3,6 +3,7 @@ import { base } from '../address'
 import type { Silences } from '../alerts/silences'
 import { serverNow } from '../clock'
 import { useVariant } from '../embedded'
+import { useOwnSelector } from '../ownseries'
 import { usePolled, type Polled } from '../polled'
 import { number } from '../result'
 import type { TargetList } from '../targets/model'
@@ -14,9 +15,8 @@ import { isStandby, type StandbyStatus } from './standby'
 import { byNode, type Family, type Problem, type Status, type Vector } from './status'
 
 const minute = 60_000
-const free = 'strandline_disk_free_bytes{job="strandline"}'
 // A prediction requires several hours of history.
-const full = `min by (node) (${free} / -(deriv(${free}[1d]) < 0) and ${free} offset 6h)`
+const untilFull = (free: string): string => `min by (node) (${free} / -(deriv(${free}[1d]) < 0) and ${free} offset 6h)`
 
 const gauges = {
   readOnly: 'strandline_read_only', corrupt: 'strandline_blocks_quarantined', withheld: 'strandline_retention_withheld_samples',
@@ -24,7 +24,7 @@ const gauges = {
   recoveryPointAge: 'strandline_backup_recovery_point_age_seconds', restorable: 'strandline_backup_restorable', uploadsFailing: 'strandline_object_store_failing',
 }
 const lossMinutes = 15 // how long a failure remains listed
-export const selector = (names: string[]): string => `{__name__=~"${names.join('|')}",job="strandline"}`
+export const selector = (names: string[], ownSelector: string): string => `{__name__=~"${names.join('|')}",${ownSelector}}`
 
 export const storedSamples = ({ data }: Polled<Vector>): Sample[] => data?.result.map(r => ({ labels: r.metric, value: number(r.value[1]) })) ?? []
 
@@ -40,6 +40,7 @@ interface Overview {
   status: Polled<Status>
   pair: StandbyStatus | null
   storesMetrics: boolean // the nodes store their own metrics
+  ownSelector: string // see useOwnSelector
   health: Health
   found: Problem[]
   checked: boolean // all checks have returned a result
@@ -56,11 +57,14 @@ export function useOverview(silences: Polled<Silences>): Overview {
   const status = usePolled<Status>(me === '' ? '' : 'cluster/status')
   const { full: hasStandby, embedded } = useVariant()
   const pair = usePolled<StandbyStatus>(hasStandby ? 'status/standby' : '')
-  const storedQuery = isStandby(pair.data) ? '' : 'query' // The metrics that a standby stores are those of its primary.
+  const ownSelector = useOwnSelector()
+  const storedQuery = isStandby(pair.data) || ownSelector === '' ? '' : 'query' // The metrics that a standby stores are those of its primary.
   const names = [...Object.values(gauges), ...failureCounters]
   const own = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: names.join('|') })
-  const now = usePolled<Vector>(storedQuery, { query: `${selector(failureCounters)} > 0 or on (__name__) ${selector(Object.values(gauges))}` }, minute / 4)
-  const before = usePolled<Vector>(storedQuery, { query: `${selector(failureCounters)} offset ${lossMinutes}m > 0` }, minute / 4)
+  const failures = selector(failureCounters, ownSelector)
+  const free = `strandline_disk_free_bytes{${ownSelector}}`
+  const now = usePolled<Vector>(storedQuery, { query: `${failures} > 0 or on (__name__) ${selector(Object.values(gauges), ownSelector)}` }, minute / 4)
+  const before = usePolled<Vector>(storedQuery, { query: `${failures} offset ${lossMinutes}m > 0` }, minute / 4)
   const notifications = usePolled<{ text: string }[]>('notifications', {}, minute / 4)
   const targets = usePolled<TargetList>('targets', { state: 'active' }, minute / 4)
 
@@ -90,16 +94,16 @@ export function useOverview(silences: Polled<Silences>): Overview {
     losses: [...useTotals ? losses(local, 'since startup') : [], ...losses(useTotals ? recent.filter(isRemote) : recent, `in the last ${lossMinutes} minutes`)],
     notifications: texts,
     targets: targets.data?.activeTargets ?? [],
-    quotas: useQuotas(),
+    quotas: useQuotas(ownSelector),
     free: byNode(usePolled<Vector>(storedQuery, { query: `min by (node) (${free})` }, minute)),
-    full: byNode(usePolled<Vector>(storedQuery, { query: full }, minute)),
+    full: byNode(usePolled<Vector>(storedQuery, { query: untilFull(free) }, minute)),
     reloaded: runtime.data?.reloadConfigSuccess ?? true,
   }
   const checks = [settings, runtime, own, ...embedded ? [] : [pair], silences, targets, ...isStandby(pair.data) ? [] : [now, before]]
   const found = problems(health, status.data)
   const failed = checks.find(c => c.error !== '')
   if (failed) found.push({ what: 'Some health checks failed, so there may be other problems.', remedy: failed.error })
-  return { settings, runtime: runtime.data, status, pair: pair.data, storesMetrics, health, found, checked: checks.every(c => c.data !== null) && (me === '' || status.data !== null) }
+  return { settings, runtime: runtime.data, status, pair: pair.data, storesMetrics, ownSelector, health, found, checked: checks.every(c => c.data !== null) && (me === '' || status.data !== null) }
 }
 
 export function Problems({ found }: { found: Problem[] }): JSX.Element | null {

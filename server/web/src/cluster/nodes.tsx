@@ -9,25 +9,24 @@ import { Spark } from '../spark'
 import { inZoneOrder, type Node, type Status } from './status'
 import { span, type Health } from './problems'
 
-const own = '{job="strandline"}'
 const figures = [
-  { name: 'Memory', query: `process_resident_memory_bytes${own}`, unit: 'bytes' },
-  { name: 'CPU (cores)', query: `rate(process_cpu_seconds_total${own}[1m])`, unit: '' },
-  { name: 'Series', query: `strandline_head_series${own}`, unit: '' },
-  { name: 'Ingested samples/s', query: `sum by (node, instance) (rate(strandline_ingest_written_total${own}[1m]))`, unit: '' },
+  { name: 'Memory', query: (own: string) => `process_resident_memory_bytes{${own}}`, unit: 'bytes' },
+  { name: 'CPU (cores)', query: (own: string) => `rate(process_cpu_seconds_total{${own}}[1m])`, unit: '' },
+  { name: 'Series', query: (own: string) => `strandline_head_series{${own}}`, unit: '' },
+  { name: 'Ingested samples/s', query: (own: string) => `sum by (node, instance) (rate(strandline_ingest_written_total{${own}}[1m]))`, unit: '' },
 ] as const
 
 const range = 3600
 
 /** The last hour of all figures, which goes on by itself. */
-function useFigures(): (node: string, figure: number) => Row | undefined {
+function useFigures(ownSelector: string): (node: string, figure: number) => Row | undefined {
   const session = useSession()
   const [, redraw] = useState(0)
   const queries = useMemo(() => new Queries(session, () => redraw(n => n + 1)), [session])
+  useEffect(() => () => queries.close(), [queries])
   useEffect(() => {
-    queries.show(figures.map(f => f.query), { range, end: null }, 15)
-    return () => queries.close()
-  }, [queries])
+    if (ownSelector !== '') queries.show(figures.map(f => f.query(ownSelector)), { range, end: null }, 15)
+  }, [queries, ownSelector])
   const { rows } = queries.frame
   // A server that has moved to another address has older series, which have no last value.
   return (node, figure) => rows.filter(r => r.query === figure && (r.labels.node ?? '') === node).sort((a, b) => lastAt(b) - lastAt(a))[0]
@@ -46,9 +45,11 @@ function stateOf(node: Node): string {
   return state === 'member' ? 'up' : state
 }
 
+interface NodesProps { status: Status | null, name: string, health: Health, stores: boolean, ownSelector: string, standby: boolean }
+
 /** The status and resource usage of each node. A standalone server has one row. */
-export function Nodes({ status, name, health, stores, standby }: { status: Status | null, name: string, health: Health, stores: boolean, standby: boolean }): JSX.Element {
-  const figure = useFigures()
+export function Nodes({ status, name, health, stores, ownSelector, standby }: NodesProps): JSX.Element {
+  const figure = useFigures(ownSelector)
   const nodes: { key: string, name: string, node?: Node }[] = status ? inZoneOrder(status.nodes).map(node => ({ key: node.name, name: node.name, node })) : [{ key: '', name }]
   return <div class="wide-table" tabIndex={0} role="region" aria-label="Servers"><table>
     <thead><tr>
@@ -60,7 +61,7 @@ export function Nodes({ status, name, health, stores, standby }: { status: Statu
     </tr></thead>
     <tbody>{nodes.map(({ key, name, node }) => <tr key={key} class={node && !node.answers ? 'away' : ''}>
       <th scope="row"><b>{name}</b> {node && <State is={node.answers && causesOf(node).length === 0 ? 'ok' : 'error'} word={stateOf(node)} />}{node?.zone && <i> · zone {node.zone}</i>}</th>
-      {figures.map((f, i) => <td key={f.name}><Figure row={standby ? undefined : figure(key, i)} unit={f.unit} query={f.query} /></td>)}
+      {figures.map((f, i) => <td key={f.name}><Figure row={standby ? undefined : figure(key, i)} unit={f.unit} query={f.query(ownSelector)} /></td>)}
       <td title={exact(health.free.get(key) ?? null)}>{short(health.free.get(key) ?? null, 'bytes')}{health.full.has(key) && <i> full in {span(health.full.get(key) ?? 0)}</i>}</td>
       {node && <td>{node.leads}</td>}
       {node && <td>{plural(node.replicas, 'shard')}{node.bytes > 0 && <i>, {short(node.bytes, 'bytes')}</i>}</td>}

@@ -16,8 +16,8 @@ const metric = 'strandline_quota_used_ratio'
 const maxRows = 50
 
 /** The most that any server has stored of the last minutes, or that this one tells now; the fullest first. */
-export function useQuotas(): Quota[] {
-  const stored = usePolled<Vector>('query', { query: `max by (name, limit) (max_over_time(${metric}{job="strandline"}[5m]))` }, 15_000).data
+export function useQuotas(ownSelector: string): Quota[] {
+  const stored = usePolled<Vector>(ownSelector === '' ? '' : 'query', { query: `max by (name, limit) (max_over_time(${metric}{${ownSelector}}[5m]))` }, 15_000).data
   const own = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: metric }).data
   const all = new Map<string, Quota>()
   const note = ({ name = '', limit = '' }: Labels, used: number): void => {

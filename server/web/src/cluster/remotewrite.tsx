@@ -11,10 +11,10 @@ const behindSeconds = 60 // as in the alert StrandlineRemoteWriteBehind
 const columns = ['Lag', 'Sent samples', 'Rejected samples', 'Expired backlog']
 
 /** Shows the state of each remote write destination, if there are any. stores is false if the nodes do not store their metrics. */
-export function RemoteWrite({ node, stores }: { node: string, stores: boolean }): JSX.Element | null {
+export function RemoteWrite({ node, stores, ownSelector }: { node: string, stores: boolean, ownSelector: string }): JSX.Element | null {
   const names = Object.values(destinationMetrics)
   const own = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: names.join('|') })
-  const stored = usePolled<Vector>(node === '' || !stores ? '' : 'query', { query: selector(names) }, 15_000)
+  const stored = usePolled<Vector>(node === '' || !stores || ownSelector === '' ? '' : 'query', { query: selector(names, ownSelector) }, 15_000)
   const rows = destinations(ownSamples(own.data ?? [], node), storedSamples(stored), node)
   if (rows.length === 0) return null
   const series = (metric: string, name: string): string => `${metric}{${matcher('destination', '=', name)}}`

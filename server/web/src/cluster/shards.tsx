@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { plural, short } from '../format'
 import { State } from '../parts'
+import { useOwnSelector } from '../ownseries'
 import { usePolled } from '../polled'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
@@ -64,7 +65,8 @@ const ended = (m: Move): boolean => m.phase === 'done' || m.phase === 'undone'
 
 /** Shows the rate at which a node copies blocks from other nodes. */
 function Fetching({ node }: { node: string }): JSX.Element | null {
-  const rate = byNode(usePolled<Vector>('query', { query: 'sum by (node) (rate(strandline_cluster_fetched_bytes_total{job="strandline"}[1m]))' })).get(node)
+  const own = useOwnSelector()
+  const rate = byNode(usePolled<Vector>(own === '' ? '' : 'query', { query: `sum by (node) (rate(strandline_cluster_fetched_bytes_total{${own}}[1m]))` })).get(node)
   return rate === undefined ? null : <span class="note">, {rate > 0 ? `copying at ${short(rate, 'bytes/s')}` : 'no blocks copied in the last minute'}</span>
 }
 

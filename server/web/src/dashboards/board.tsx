@@ -3,6 +3,7 @@ import type { JSX } from 'preact'
 import { base, go, unzoom, useAddress, type Way } from '../address'
 import { VariableNames } from '../editorprops'
 import { defaultInterval } from '../interval'
+import { useOwnMatchers } from '../ownseries'
 import { Page } from '../page'
 import { Palette } from '../palette'
 import { errorMessage } from '../server'
@@ -83,7 +84,8 @@ function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.E
   const { variables = [], rows = [] } = dashboard
   const session = useSession()
   const { p, span, link, show } = useView(dashboard)
-  const { scope, error } = useScope(variables, name => p.getAll(`var-${name}`), span)
+  const ownMatchers = useOwnMatchers(read?.source === 'shipped' && read.dashboard.tags?.includes('strandline') === true)
+  const { scope, error } = useScope(variables, name => p.getAll(`var-${name}`), span, ownMatchers)
   const newest = useRef(0)
   useLayoutEffect(() => {
     document.title = `${dashboard.title} – Strandline`

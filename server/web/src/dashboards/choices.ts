@@ -8,7 +8,7 @@ import { extract, seriesText, type Option } from './grafanaregex'
 import type { Variable } from './model'
 import { natural } from './order'
 import { search } from './search'
-import { narrow, parseFilter } from './selectors'
+import { narrow, parseFilter, withFilters } from './selectors'
 import { everything, fill, uses, withTimes, type Scope, type Value } from './variables'
 
 /** The maximum number of values that are requested for a variable. */
@@ -30,6 +30,9 @@ function stringsOf(data: Instant, v: Variable): string[] {
   return data.result.flatMap(({ metric, value }) => (v.label !== undefined ? metric[v.label] : v.grafanaRegex ? value && seriesText(metric, value) : value?.[1]) ?? [])
 }
 
+/** The entry of a scope with the ad hoc filters that the user cannot remove. They also apply to the values of labels. */
+const fixedFilters = '__filters'
+
 /** Returns the options of a variable. The server filters label values by the typed text. */
 export async function choices(server: Pick<Server, 'answer'>, v: Variable, earlier: Scope, span: Span, typed = '', signal?: AbortSignal): Promise<Choices> {
   if (!fromData(v)) return { options: new Map((v.values ?? v.intervals ?? [v.constant ?? v.textbox ?? '']).map(x => [x, textOf(v, x)])), truncated: false }
@@ -37,7 +40,7 @@ export async function choices(server: Pick<Server, 'answer'>, v: Variable, earli
   const scope = withTimes(earlier, span, stepOf(span, undefined, defaultInterval), defaultInterval, end)
   const evaluate = async (query: string): Promise<string[]> => stringsOf((await server.answer('query', { query, time: String(end) }, signal, true)).data as Instant, v)
   const label = v.label ?? ''
-  let match = v.match === undefined ? '' : fill(v.match, scope)
+  let match = v.match === undefined ? '' : withFilters(fill(v.match, scope), scope.get(fixedFilters)?.values ?? [])
   if (typed !== '') match = narrow(match, matcher(label, '=~', loosely(typed)))
   if (v.query !== undefined) return { options: await optionsOf(await evaluate(fill(v.query, scope)), v, scope, signal), truncated: false }
   const params = { start: String(end - span.range), end: String(end), limit: String(maxValues + 1), ...match === '' ? {} : { 'match[]': match } }
@@ -71,8 +74,9 @@ async function optionsOf(found: string[], v: Variable, scope: Scope, signal?: Ab
 export const textOf = (v: Variable, value: string, options?: Choices['options']): string => value === everything ? 'All' : options?.get(value) ?? v.texts?.[value] ?? value
 
 /** Resolves each variable from the URL or its default. A default selection in previous is kept while it exists in the data. */
-export async function scopeOf(server: Pick<Server, 'answer'>, variables: Variable[], chosen: (name: string) => string[], span: Span, signal: AbortSignal, previous?: Scope): Promise<Scope> {
+export async function scopeOf(server: Pick<Server, 'answer'>, variables: Variable[], chosen: (name: string) => string[], span: Span, signal: AbortSignal, previous?: Scope, filters: string[] = []): Promise<Scope> {
   const scope = new Map<string, Value>()
+  if (filters.length > 0) scope.set(fixedFilters, { values: filters, shown: [], filters: true })
   for (const v of variables) {
     const inURL = v.constant === undefined ? chosen(v.name) : []
     const wanted = inURL.length > 0 ? inURL : v.default ?? []

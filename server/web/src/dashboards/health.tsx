@@ -3,13 +3,14 @@ import type { JSX } from 'preact'
 import { base } from '../address'
 import { time } from '../format'
 import { manualLink } from '../manual'
+import { useOwnSelector } from '../ownseries'
 import { Queries } from '../queries'
 import type { Frame, Row } from '../result'
 import { useSession } from '../session'
 
 const checks = [
-  ['strandline_read_only > 0', 'is rejecting writes because its disk is almost full', manualLink('storage')],
-  ['strandline_blocks_quarantined > 0', 'has corrupt blocks, and queries that read them fail', manualLink('recovery', 'corrupt-blocks')],
+  ['strandline_read_only', 'is rejecting writes because its disk is almost full', manualLink('storage')],
+  ['strandline_blocks_quarantined', 'has corrupt blocks, and queries that read them fail', manualLink('recovery', 'corrupt-blocks')],
 ] as const
 
 const lookback = { range: 6 * 3600, end: null }
@@ -28,10 +29,11 @@ export function Health({ newest }: { newest: () => number }): JSX.Element | null
   const session = useSession()
   const [, redraw] = useState(0)
   const queries = useMemo(() => new Queries(session, () => redraw(n => n + 1)), [])
+  const own = useOwnSelector()
+  useEffect(() => () => queries.close(), [])
   useEffect(() => {
-    queries.show(checks.map(([query]) => query), lookback, every)
-    return () => queries.close()
-  }, [])
+    if (own !== '') queries.show(checks.map(([metric]) => `${metric}{${own}} > 0`), lookback, every)
+  }, [own])
   const { frame } = queries
   const disconnected = session.live.unreachable && newest() > 0
   const found = frame.rows.flatMap(r => {

@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
+import type { Matcher } from '../ownseries'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import type { Span } from '../span'
@@ -10,15 +11,17 @@ import type { Scope } from './variables'
 const [fastRefresh, slowRefresh] = [5000, 30_000]
 const backoff = 4 // after a slow refresh, wait this many times its duration
 
-/** Resolves the variables of a dashboard, and keeps them up to date while the time range is live. */
-export function useScope(variables: Variable[], chosen: (name: string) => string[], span: Span): { scope: Scope | null, error: string } {
+/** Resolves the variables of a dashboard, and keeps them up to date while the time range is live. It waits while the matchers for all queries are null. */
+export function useScope(variables: Variable[], chosen: (name: string) => string[], span: Span, matchers: Matcher[] | null): { scope: Scope | null, error: string } {
   const session = useSession()
   const [scope, setScope] = useState<Scope | null>(null)
   const [error, setError] = useState('')
-  const key = JSON.stringify([variables, variables.map(v => chosen(v.name)), span.end, span.from?.time ?? span.range])
+  const key = JSON.stringify([variables, variables.map(v => chosen(v.name)), span.end, span.from?.time ?? span.range, matchers])
   const current = useRef(span) // its range can grow
   current.current = span
   useEffect(() => {
+    if (!matchers) return undefined
+    const filters = matchers.map(m => `${m.name}|${m.type}|${m.value}`)
     const abort = new AbortController()
     let timer = 0
     let last: Scope | undefined
@@ -26,7 +29,7 @@ export function useScope(variables: Variable[], chosen: (name: string) => string
       const started = performance.now()
       try {
         if (!last || !document.hidden) {
-          const next = await scopeOf(session.server, variables, chosen, current.current, abort.signal, last)
+          const next = await scopeOf(session.server, variables, chosen, current.current, abort.signal, last, filters)
           if (abort.signal.aborted) return
           if (!last || JSON.stringify([...next]) !== JSON.stringify([...last])) setScope(next)
           last = next

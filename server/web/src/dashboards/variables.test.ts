@@ -3,7 +3,7 @@ import type { Params } from '../server'
 import { dependents, scopeOf } from './choices'
 import { FakeWorker } from './fakeworker'
 import type { Variable } from './model'
-import { address, everything, fill, interpolate, withTimes, type Scope, type Value } from './variables'
+import { address, everything, fill, interpolate, queryOf, withTimes, type Scope, type Value } from './variables'
 
 const custom = (...values: string[]): Value => ({ values, shown: values })
 const fromData = (...values: string[]): Value => ({ ...custom(...values), data: true })
@@ -93,6 +93,12 @@ describe('selection', () => {
     const all = await resolve(['many', 'huge'].map(match => ({ name: match, label: 'pod', match, all: true })))
     expect(fill('other{pod=~"$many"}', all)).toBe(`other{pod=~"${pods(1500).join('|')}"}`)
     expect([all.get('many')?.truncated, all.get('huge')?.truncated]).toEqual([false, true])
+  })
+
+  test('fixed filters apply to the values of labels and to all selectors', async () => {
+    const server = { answer: (_: string, params: Params) => Promise.resolve({ data: params['match[]'] === 'up{"node"=~"|n1"}' ? ['own'] : ['foreign', 'own'] }) }
+    const filtered = await scopeOf(server, [job], () => [], { range: 3600, end: null }, new AbortController().signal, undefined, ['node|=~||n1'])
+    expect(queryOf('a{job="$job"} / b', filtered)).toBe('a{job="own","node"=~"|n1"} / b{"node"=~"|n1"}')
   })
 
   test('All without values matches series without the label', async () => {

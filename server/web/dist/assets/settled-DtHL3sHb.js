@@ -1,1 +1,0 @@
-import{vr as e,yr as t}from"./index-BQMiz0cq.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
