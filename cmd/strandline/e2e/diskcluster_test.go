@@ -20,7 +20,7 @@ import (
 // confirm the cluster's first delete, and catch up when there is space.
 func TestDiskFilledByReplication(t *testing.T) {
 	t.Parallel()
-	const series, requests = 2000, 250 // 6 MB in the WAL
+	const series, requests = 2000, 400 // 3 MB even in blocks, and n3 has 2 MB for them
 	c := &trio{dir: t.TempDir(), more: func(string) []string {
 		return []string{"--shards=2", "--min-free-bytes=4MiB", "--flush-interval=2h", "--head-bytes=256MiB", "--consistency=stale"}
 	}}
@@ -47,8 +47,8 @@ func TestDiskFilledByReplication(t *testing.T) {
 		write()
 	}
 	for range 3 {
-		awaitClusterStatus(t, c.nodes[0], "outdated replicas on a running n3", func(s *cluster.Status) bool {
-			return slices.ContainsFunc(s.Groups[0].Members, func(m cluster.Member) bool { return strings.Contains(m.Note, "disk space") })
+		awaitClusterStatus(t, c.nodes[0], "an outdated replica on a running n3", func(s *cluster.Status) bool {
+			return slices.ContainsFunc(s.Groups, waitsForSpace) // A flush can make space for the other shard.
 		})
 		c.nodes[2].kill(t)
 		c.launch(t, 2)
@@ -71,4 +71,8 @@ func TestDiskFilledByReplication(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(v.dir, "filler")))
 	c.await(t, 2)
 	c.sameHashes(t)
+}
+
+func waitsForSpace(g cluster.GroupStatus) bool {
+	return slices.ContainsFunc(g.Members, func(m cluster.Member) bool { return strings.Contains(m.Note, "disk space") })
 }
