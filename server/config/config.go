@@ -40,6 +40,7 @@ type Config struct {
 	MaxBodyBytes                                      int64
 	MaxConnections                                    int
 	AutoMemLimitRatio                                 float64
+	AutoMaxProcs                                      bool
 	TracesURL                                         string
 	TracesRatio                                       float64
 	SelfScrapeInterval                                time.Duration

@@ -26,7 +26,7 @@ func perNodeSettings() map[string]string {
 			alertmanager-password-file kafka-tls kafka-tls-ca kafka-tls-cert kafka-tls-key kafka-sasl-mechanism
 			kafka-sasl-user kafka-sasl-password-file object-store-endpoint object-store-region object-store-addressing-style
 			object-store-instance-credentials kubernetes-kubeconfig kubernetes-kubelet-insecure-tls`,
-		"resources and timeouts": `max-connections auto-gomemlimit-ratio write-relabel-cache-bytes flush-interval head-bytes series-idle-after
+		"resources and timeouts": `max-connections auto-gomemlimit-ratio auto-gomaxprocs write-relabel-cache-bytes flush-interval head-bytes series-idle-after
 			index-cache-bytes scrape-memory-bytes scrub-rate min-free-bytes object-store-cache-bytes query-timeout query-max-samples query-max-series
 			query-max-concurrent query-max-response-bytes query-cache-bytes live-max-connections live-max-subscriptions live-max-series
 			live-max-queries live-max-backfill live-max-message-bytes live-delay live-horizon live-write-timeout dashboard-max-metrics

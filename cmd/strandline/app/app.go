@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"runtime/debug"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -54,9 +55,10 @@ type Config struct {
 	// OnStopping, if set, is called when a graceful shutdown begins. It must not block.
 	OnStopping func()
 	// OwnsProcess declares that the process exists only to run this server and exits when it
-	// stops. The server then sets the Go memory limit (see auto-gomemlimit-ratio), tunes the garbage collector and the
-	// buffer pools of fasthttp, and redirects the log of the Kubernetes client. It also stops without closing the storage
-	// after a failure or during WAL replay; this is safe because every acknowledged write is in the WAL.
+	// stops. The server then sets the Go memory limit and GOMAXPROCS (see auto-gomemlimit-ratio and auto-gomaxprocs), tunes
+	// the garbage collector and the buffer pools of fasthttp, and redirects the log of the Kubernetes client. It also stops
+	// without closing the storage after a failure or during WAL replay; this is safe because every acknowledged write is
+	// in the WAL.
 	OwnsProcess bool
 
 	embedded bool                 // set by Start
@@ -104,6 +106,10 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 	if c.OwnsProcess {
 		limitPooledBuffers()
 		limitMemory(env.cfg.AutoMemLimitRatio, env.log)
+		if env.cfg.AutoMaxProcs {
+			env.cores = newCoreLimiter(env.log)
+			env.cores.apply(debug.SetMemoryLimit(-1))
+		}
 		defer wiring.Background(func(ctx context.Context) { tuneGC(ctx, opened) })()
 	}
 	env.createPool()

@@ -20,6 +20,8 @@ import (
 
 // environment holds what every component uses. It is safe for concurrent use.
 type environment struct {
+	cores *coreLimiter // nil: GOMAXPROCS is left unchanged
+
 	cfg     *config.Config // as loaded at startup; reloads has the settings in effect
 	host    Config         // from the program that runs the server
 	dial    dialFunc       // of host.Network

@@ -30,6 +30,7 @@ func (s *services) followMemoryLimit(ctx context.Context) {
 		if limit == applied || limit == math.MaxInt64 { // A running pool requires a limit.
 			continue
 		}
+		env.cores.apply(limit)
 		s.resizeMemory(limit)
 		env.log.Info("memory limit changed; the maximum sizes of buffers and scrapes change at the next restart",
 			"GOMEMLIMIT", limit, "previous", applied)

@@ -16,7 +16,7 @@ import (
 )
 
 // TestManyCoresServeWhatTwoServe sends queries with long windows to a server in a 512 MiB container. With 64 cores,
-// it must return the same results as with two, and stay within the limit.
+// it must return the same results as with two, and stay within the limit, even if it may use all of them.
 //
 //tier:cores
 func TestManyCoresServeWhatTwoServe(t *testing.T) {
@@ -36,7 +36,7 @@ func TestManyCoresServeWhatTwoServe(t *testing.T) {
 	results := map[string]string{}
 	for _, cores := range []string{"2", "64"} {
 		t.Setenv("GOMAXPROCS", cores)
-		s := serveInContainer(t, program, "--data", dir, "--query-timeout", "10m")
+		s := serveInContainer(t, program, "--data", dir, "--query-timeout", "10m", "--auto-gomaxprocs=false")
 		for _, expr := range queries {
 			r := heavyRead{route: "/api/v1/query", params: form("query", expr, "time", end.Unix(), "nocache", 1)}
 			status, text := r.sendWhenIdle(t, s)
@@ -51,6 +51,21 @@ func TestManyCoresServeWhatTwoServe(t *testing.T) {
 
 		crowd := heavyRead{route: "/api/v1/query", params: form("query", queries[1], "nocache", 1)}
 		crowd.sendCrowd(t, s, true)
+		s.terminate(t)
+	}
+}
+
+// TestCoresSuitMemoryLimit checks GOMAXPROCS in a 512 MiB container on a large host.
+//
+//tier:cores
+func TestCoresSuitMemoryLimit(t *testing.T) {
+	t.Setenv("GOMAXPROCS", "64")
+	for want, flags := range map[int][]string{4: nil, 64: {"--auto-gomaxprocs=false"}} {
+		s := serveInContainer(t, program, flags...)
+
+		var info struct{ GOMAXPROCS int }
+		require.NoError(t, getJSON(t.Context(), s.base+"/api/v1/status/runtimeinfo", &info))
+		require.Equal(t, want, info.GOMAXPROCS)
 		s.terminate(t)
 	}
 }
