@@ -52,7 +52,6 @@ func TestSelfAlerts(t *testing.T) {
 	delete(names, "strandline_token_expiry_timestamp_seconds") // absent unless a token has an expiry time
 	delete(names, "strandline_kubernetes_object_invalid")      // absent unless an object is invalid
 	delete(names, "strandline_cluster_node_unhealthy")         // absent while all nodes are healthy
-	delete(names, "strandline_rule_alerts_held")               // absent while no sender is silent
 	delete(names, "strandline_discovery_failing")              // absent without service discovery
 	delete(names, "strandline_rule_alerts_held")               // absent while no sender is silent
 	delete(names, "strandline_write_sender_rejected_seconds")  // absent while no sender is rejected
