@@ -21,6 +21,7 @@ import { LimitsAndSettings, useVersion } from './settings'
 import { isStandby, Standby } from './standby'
 import { Moves, Shards } from './shards'
 import { SplitAdvice, SplitProgress } from './split'
+import { Tokens } from './tokens'
 import { Usage } from './usage'
 
 type Show = (name: string, value: string, way?: Way) => void
@@ -70,6 +71,7 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     {top}
     {full && <Usage />}
     <Quotas quotas={health.quotas} />
+    {full && <Tokens />}
     {full && settings.data && <Retention retention={settings.data['retention'] ?? ''} />}
     {full && settings.data && <LimitsAndSettings settings={settings.data} search={address.searchParams.get('settings') ?? ''} find={text => show('settings', text, 'typing')} />}
   </Page>
