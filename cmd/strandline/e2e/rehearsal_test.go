@@ -76,6 +76,7 @@ func TestRehearsal(t *testing.T) {
 	for _, n := range r.nodes {
 		r.stop(n)
 	}
+	r.restorePrimary()
 }
 
 // play injects overlapping faults, waits until the cluster has coped with them, and heals them.
