@@ -156,6 +156,19 @@ func TestRetentionConfirmCommand(t *testing.T) {
 	require.Contains(t, body, "An admin has confirmed")
 }
 
+func TestRetentionConfirmWarnsOnStandby(t *testing.T) {
+	for role, warns := range map[string]bool{"primary": false, "standby": true} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"status":"success","data":{"id":"1","role":%q,"peerURL":"https://east.example"}}`, role)
+		}))
+		defer server.Close()
+
+		out, err := exec.Command(binary, "retention", "confirm", "--server", server.URL, "--yes", "--format", "json").CombinedOutput()
+		require.NoError(t, err, string(out))
+		require.Equal(t, warns, strings.Contains(string(out), "use --server https://east.example"), string(out))
+	}
+}
+
 // TestRetentionCommandWithOlderServer uses a server that rejects the config parameter.
 func TestRetentionCommandWithOlderServer(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

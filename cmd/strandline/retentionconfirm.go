@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 	"github.com/strandline-db/strandline/engine"
 )
 
@@ -68,6 +69,7 @@ func runRetentionConfirm(cmd *cobra.Command, f *retentionFlags, yes bool) error 
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: these nodes run an older release and send StrandlineRetentionReductionPending anyway: %s. "+
 			"Upgrade them first, or silence the alert.\n", strings.Join(seen.OlderNodes, ", "))
 	}
+	warnIfStandby(cmd, f)
 	if !yes {
 		if err := confirm(cmd, "These samples will be deleted permanently, without an alert."); err != nil {
 			return err
@@ -86,6 +88,16 @@ func runRetentionConfirm(cmd *cobra.Command, f *retentionFlags, yes bool) error 
 	_, err = fmt.Fprintf(out, "confirmed; every node must have these settings by %s, and the samples are deleted after the grace period of one hour\n",
 		confirmed.ValidUntil.Format(time.RFC3339))
 	return err
+}
+
+// warnIfStandby warns that a confirmation does not reach the primary. It prints nothing if the role is unknown.
+func warnIfStandby(cmd *cobra.Command, f *retentionFlags) {
+	var status standby.Status
+	err := f.Get(cmd.Context(), standby.StatusPath, nil, &status)
+	if err == nil && status.Role == standby.Standby {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: this server is a standby, so the confirmation does not cover its primary. "+
+			"To confirm a change of both sides, use --server %s.\n", status.PeerURL)
+	}
 }
 
 // requestReduction describes the reduction in form, and confirms it if form has its ID. Both can be repeated.
