@@ -159,9 +159,14 @@ func checkNotSuperseded(ctx context.Context, env *environment, source objstore.S
 	if newest.StoreID == selected[0].StoreID || newest.StoreID == c.Restore.Replaces {
 		return nil
 	}
-	return fmt.Errorf("store %[1]s in %[2]s has newer data than store %[3]s, up to %[4]s; to restore the newer data, set restore-from to %[2]s and "+
+
+	err = fmt.Errorf("store %[1]s in %[2]s has newer data than store %[3]s, up to %[4]s; to restore the newer data, set restore-from to %[2]s and "+
 		"restore-store-id to %[1]s, and remove an earlier restore-time; to restore the older store anyway, set restore-replaces to %[1]s",
 		newest.StoreID, c.ObjectStore.URL, selected[0].StoreID, backupEnd(newest).Format(time.RFC3339))
+	if c.Standby.At != "" || c.Standby.Of != "" {
+		return fmt.Errorf("to receive the data from the other side of the standby pair, remove restore-from; %w", err)
+	}
+	return err
 }
 
 // backupEnd returns the last time that can be restored, or zero if there is none.

@@ -111,7 +111,7 @@ func describeDivergence(diverged, original namedSide) string {
 	const (
 		noPrimary = "neither side accepts writes; "
 		choose    = "run `strandline promote` on %s to keep its data, or, to discard that data, `strandline promote --force` on %s"
-		replace   = "keep %s, which is the primary; copy any samples that only %s has with `strandline import`, and then restart %[2]s with an empty data directory"
+		replace   = "keep %s, which is the primary; copy any samples that only %s has with `strandline import`, and then restart %[2]s with an empty data directory and without restore-from"
 	)
 
 	var remedy string
