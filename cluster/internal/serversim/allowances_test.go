@@ -58,11 +58,16 @@ func newJudge(h *history, alert labels.Labels, in input) *judge {
 	j.stalls = []stall{{period: period{h.start, h.start.Add(takeoverTime)}}}
 
 	readsPausingAgent := in.source == oneAgent && alert.Get("cluster") == pausingCluster
+	var graceEnd time.Time // of the latest outage
 	for _, s := range h.scenes {
+		if s.fault.impact == outage {
+			graceEnd = s.ended.Add(gracePeriod)
+		}
+
 		switch impact := s.fault.impact; {
 		case impact == lateSamples:
 			if in.source == queueSender {
-				j.allowPauseWithoutUp(&s, in)
+				j.allowPauseWithoutUp(&s, in, graceEnd)
 			}
 		case impact.pausesAgent():
 			if readsPausingAgent {
@@ -175,15 +180,16 @@ func (j *judge) allowServerFault(s *scene, in input) {
 }
 
 // allowPauseWithoutUp adds the allowances for a backlog of the sender without up. As in Prometheus, its last samples keep an
-// instant selector true, but a range becomes empty.
-func (j *judge) allowPauseWithoutUp(s *scene, in input) {
+// instant selector true, but a range becomes empty. Until graceEnd, a server can attribute the backlog to its own outage, and
+// hold the alerts of that time.
+func (j *judge) allowPauseWithoutUp(s *scene, in input, graceEnd time.Time) {
 	pause := period{s.began.Add(-maxSenderLag), s.healed.Add(interval)}
 	j.stalls = append(j.stalls, stall{period: pause})
 	j.holds = append(j.holds, pause)
 
 	if in.ranged {
 		j.unknown = j.unknown.with(period{pause.from.Add(rateRange - 2*interval), s.healed})
-		j.expired = j.expired.with(period{s.began.Add(rateRange + j.delay), s.healed})
+		j.expired = j.expired.with(period{later(s.began.Add(rateRange), graceEnd).Add(j.delay), s.healed})
 	}
 }
 
