@@ -22,7 +22,7 @@ func (s *Server) recordWrite(rc *fasthttp.RequestCtx, r *routing.Route) {
 	switch {
 	case r.Group == groupWrite && (isRemoteWrite || rc.IsPost() || rc.IsPut()):
 		s.writes.Record(rc, credential, writeoutcome.Of(rc))
-	case r.Role != auth.Write && isRemoteWrite:
+	case r.Role != auth.Write && isRemoteWrite, s.isUnknown(r) && writeoutcome.IsMisdirected(rc):
 		s.writes.Record(rc, credential, writeoutcome.WrongURL)
 	}
 }

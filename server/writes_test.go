@@ -92,6 +92,7 @@ func TestEveryWriteIsCountedOnce(t *testing.T) {
 		return "Basic " + base64.StdEncoding.EncodeToString([]byte(credentials))
 	}
 	const text, remoteWrite = "POST /api/v1/import", "X-Prometheus-Remote-Write-Version: 0.1.0\r\n"
+	const protobuf = "Content-Type: application/x-protobuf\r\n"
 
 	send(text, "Bearer writer", "", "a 1\n", 204, "writer stored")
 	send(text, "Bearer writer", "", "a 1\nb 1\n", 400, "writer partial")
@@ -101,6 +102,7 @@ func TestEveryWriteIsCountedOnce(t *testing.T) {
 	send("POST /api/v1/write", "Bearer writer", "", "\xff", 400, "writer invalid")
 	send("GET /api/v1/write", "Bearer writer", remoteWrite, "", 405, "writer wrong_url")
 	send("POST /api/v1/wrote", "Bearer writer", remoteWrite, "", 404, " wrong_url")
+	send("POST /v1/metrics/v1/metrics", "Bearer writer", protobuf, "", 404, " wrong_url")
 
 	send(text, "Bearer reader", "", "", 403, "reader forbidden")
 	send(text, "Bearer removed", "", "", 401, "removed unauthorized")
@@ -112,5 +114,6 @@ func TestEveryWriteIsCountedOnce(t *testing.T) {
 
 	// These are not writes.
 	send("GET /api/v1/write", "Bearer unknown", "", "", 401, "")
+	send("POST /v1/traces", "Bearer writer", protobuf, "", 404, "")
 	send("POST /cgi-bin/login", "", "", "", 404, "")
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/valyala/fasthttp"
 	"golang.org/x/time/rate"
+
+	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 )
 
 const (
@@ -54,9 +56,20 @@ func (l *Logger) Log(rc *fasthttp.RequestCtx, status int, reason string) {
 		path = path[:i]
 	}
 	path = path[:min(len(path), maxPath)]
-	level, attrs := slog.LevelDebug, []any{"code", status, "err", reason, "path", string(path), "remote", rc.RemoteAddr().String()}
-	if suppressed, ok := l.allow(xxhash.Sum64(fmt.Append(nil, rc.RemoteIP(), status, path))); ok {
-		if level = slog.LevelWarn; suppressed > 0 {
+
+	attrs := []any{"code", status, "err", reason, "path", string(path), "remote", rc.RemoteAddr().String()}
+	address := writeoutcome.AddressOf(rc)
+	if address != "" && address != rc.RemoteIP().String() {
+		attrs = append(attrs, "forwarded_for", address)
+	}
+	if agent := writeoutcome.UserAgentOf(&rc.Request.Header); agent != "" {
+		attrs = append(attrs, "user_agent", agent)
+	}
+
+	level := slog.LevelDebug
+	if suppressed, ok := l.allow(xxhash.Sum64(fmt.Append(nil, address, status, path))); ok {
+		level = slog.LevelWarn
+		if suppressed > 0 {
 			attrs = append(attrs, "suppressed", suppressed)
 		}
 	}

@@ -4,8 +4,8 @@
 // The outcome follows from the status code. Where one status has several causes, the stage that knows the cause
 // records it with [Set]. The built-in alerts about writes read the two metrics of the Recorder.
 //
-// A sender is a credential and an address. It is reported if the same outcome recurs in 10 periods of 10 seconds, so a
-// single request or a short burst never is. A request without credentials must also look like that of a metrics client,
+// A sender is a credential and an address. It is reported if the same outcome keeps recurring for 90 seconds, so a single
+// request or a short burst never is. A request without a token or a known user must also look like that of a metrics client,
 // which excludes port scanners.
 //
 // Memory and label values are bounded. Credential names come from the configuration or from a verified identity, and

@@ -72,18 +72,25 @@ func (r *Recorder) Record(rc *fasthttp.RequestCtx, credential string, outcome Ou
 	r.requests.WithLabelValues(credential, string(outcome)).Inc()
 
 	causedBySender := outcome.explanation() != ""
-	if !causedBySender || credential == "" && !isFromMetricsClient(&rc.Request.Header) {
+	if !causedBySender {
+		return
+	}
+
+	h := &rc.Request.Header
+	isClient := isFromMetricsClient(h)
+	mayBeScanner := credential == "" && !isClient && !hasToken(h)
+	if mayBeScanner {
 		return
 	}
 
 	now := time.Now()
-	userAgent := userAgentOf(&rc.Request.Header)
-	key := senderKey{credential: credential, address: addressOf(rc), outcome: outcome}
-	r.streakLocked(key.withoutAddress()).add(now, userAgent)
+	userAgent := UserAgentOf(h)
+	key := senderKey{credential: credential, address: AddressOf(rc), outcome: outcome}
+	r.streakLocked(key.withoutAddress()).add(now, userAgent, isClient)
 
 	fits := r.mu.streaks[key] != nil || len(r.mu.streaks) < maxStreaks
 	if key.address != "" && fits {
-		r.streakLocked(key).add(now, userAgent)
+		r.streakLocked(key).add(now, userAgent, isClient)
 	}
 }
 
@@ -159,7 +166,7 @@ func (r *Recorder) Senders() (reported []*Sender) {
 	return reported
 }
 
-// lastingStreaks returns the streaks that have at least reportAfter periods, and forgets those that have ended.
+// lastingStreaks returns the streaks that are long enough to be reported, and forgets those that have ended.
 func (r *Recorder) lastingStreaks() (list []*Sender) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -168,7 +175,7 @@ func (r *Recorder) lastingStreaks() (list []*Sender) {
 	for key, s := range r.mu.streaks {
 		if s.hasEnded(now) {
 			delete(r.mu.streaks, key)
-		} else if s.periods >= reportAfter {
+		} else if s.isLasting() {
 			list = append(list, &Sender{key: key, streak: *s})
 		}
 	}

@@ -53,8 +53,8 @@ func TestSenderIsReportedWhileItIsRejected(t *testing.T) {
 		quiet    time.Duration
 	}{
 		{time.Second, 91, 2 * time.Minute},
-		{time.Minute, 10, 5 * time.Minute},
-		{10 * time.Minute, 10, 15 * time.Minute},
+		{time.Minute, 3, 5 * time.Minute},
+		{10 * time.Minute, 3, 15 * time.Minute},
 	} {
 		t.Run(c.interval.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -88,6 +88,7 @@ func TestOnlyMetricsClientsAreReported(t *testing.T) {
 	}{
 		"scanner":                 {headers: []string{"User-Agent", "Mozilla/5.0 zgrab/0.x"}, outcome: Unauthorized},
 		"scanner, open server":    {headers: []string{"Content-Type", "application/json"}, outcome: Invalid},
+		"scanner with a password": {headers: []string{"Authorization", "Basic YWRtaW46YWRtaW4="}, outcome: Unauthorized},
 		"script with a token":     {headers: []string{"Authorization", "Bearer unknown"}, outcome: Unauthorized, reported: true},
 		"client certificate":      {credential: "agent", outcome: Forbidden, reported: true},
 		"OTLP":                    {headers: []string{"Content-Type", "application/x-protobuf"}, outcome: Unauthorized, reported: true},
@@ -105,6 +106,17 @@ func TestOnlyMetricsClientsAreReported(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestScriptIsReportedAfterTenAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := New()
+		repeat(reportAfter, time.Minute, func(int) {
+			require.Empty(t, r.Senders())
+			r.Record(request("192.0.2.1", "User-Agent", "curl/8"), "reader", Forbidden)
+		})
+		require.Len(t, r.Senders(), 1)
+	})
 }
 
 func TestBurstIsNotReported(t *testing.T) {

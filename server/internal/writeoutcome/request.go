@@ -15,9 +15,23 @@ func IsRemoteWrite(h *fasthttp.RequestHeader) bool {
 	return len(h.Peek("X-Prometheus-Remote-Write-Version")) > 0
 }
 
-// isFromMetricsClient reports whether the headers of a write identify it as more than a probe of the path.
+// IsMisdirected reports whether a request to an unknown path is a write of metrics. OpenTelemetry SDKs also send traces and
+// logs to the same server, which are not.
+func IsMisdirected(rc *fasthttp.RequestCtx) bool {
+	path := string(rc.Path())
+	namesMetrics := strings.Contains(path, "metrics") || strings.Contains(path, "write")
+	return namesMetrics && (rc.IsPost() || rc.IsPut()) && isFromMetricsClient(&rc.Request.Header)
+}
+
+// hasToken reports whether a request presents a token, whether or not that is valid.
+func hasToken(h *fasthttp.RequestHeader) bool {
+	scheme, _, _ := strings.Cut(string(h.Peek("Authorization")), " ")
+	return strings.EqualFold(scheme, "Bearer") || strings.EqualFold(scheme, "Token")
+}
+
+// isFromMetricsClient reports whether the headers of a write are those of an agent or a client library for metrics.
 func isFromMetricsClient(h *fasthttp.RequestHeader) bool {
-	if IsRemoteWrite(h) || len(h.Peek("Authorization")) > 0 {
+	if IsRemoteWrite(h) {
 		return true
 	}
 
@@ -31,9 +45,9 @@ func isFromMetricsClient(h *fasthttp.RequestHeader) bool {
 	return false
 }
 
-// addressOf returns the IP address of the sender, or "" if it is unknown. It trusts X-Forwarded-For, because the address
+// AddressOf returns the IP address of the sender, or "" if it is unknown. It trusts X-Forwarded-For, because the address
 // only names a sender and grants nothing.
-func addressOf(rc *fasthttp.RequestCtx) string {
+func AddressOf(rc *fasthttp.RequestCtx) string {
 	first, _, _ := strings.Cut(string(rc.Request.Header.Peek("X-Forwarded-For")), ",")
 	if forwarded, err := netip.ParseAddr(strings.TrimSpace(first)); err == nil {
 		return forwarded.WithZone("").String()
@@ -46,7 +60,8 @@ func addressOf(rc *fasthttp.RequestCtx) string {
 	return ip.String()
 }
 
-func userAgentOf(h *fasthttp.RequestHeader) string {
+// UserAgentOf returns the beginning of the User-Agent header.
+func UserAgentOf(h *fasthttp.RequestHeader) string {
 	agent := h.UserAgent()
 	return string(agent[:min(len(agent), maxUserAgent)])
 }

@@ -5,8 +5,12 @@ import "time"
 const (
 	// period is the time within which several rejections count as one.
 	period = 10 * time.Second
-	// reportAfter is the number of periods with rejections after which a sender is reported.
+	// reportAfter is the number of periods with rejections after which any sender is reported.
 	reportAfter = 10
+	// A metrics client is no person with curl, so fewer periods suffice. Behind a load balancer, each node receives only
+	// some of its requests.
+	reportClientAfter = 3
+	minDuration       = (reportAfter - 1) * period
 
 	// A streak ends after quietFactor times the mean interval between its periods, within these bounds. A load balancer
 	// spreads the requests of a sender over the nodes, so the intervals vary.
@@ -21,11 +25,14 @@ type streak struct {
 	first, last time.Time // the beginnings of the first and the latest period
 	periods     int
 	requests    int
-	userAgent   string // of the latest request
+
+	// These describe the latest request.
+	userAgent       string
+	isMetricsClient bool
 }
 
 // add records a request. It starts a new streak if the previous one has ended.
-func (s *streak) add(now time.Time, userAgent string) {
+func (s *streak) add(now time.Time, userAgent string, isMetricsClient bool) {
 	if s.hasEnded(now) {
 		*s = streak{first: now}
 	}
@@ -36,6 +43,15 @@ func (s *streak) add(now time.Time, userAgent string) {
 	}
 	s.requests++
 	s.userAgent = userAgent
+	s.isMetricsClient = isMetricsClient
+}
+
+// isLasting reports whether the streak is long enough to be reported.
+func (s *streak) isLasting() bool {
+	if s.isMetricsClient {
+		return s.periods >= reportClientAfter && s.last.Sub(s.first) >= minDuration
+	}
+	return s.periods >= reportAfter
 }
 
 // hasEnded reports whether the sender has been quiet for much longer than usual. The zero value has ended.

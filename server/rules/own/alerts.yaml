@@ -493,7 +493,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: "The writes of {{ or $labels.address \"several addresses\" }} with {{ with $labels.credential }}the credential {{ . }}{{ else }}no known credential{{ end }} are rejected ({{ $labels.outcome }}), and their samples are lost."
-      description: "The notifications in the web UI show the sender's User-Agent, and the server log shows the error. Correct the sender, or add its token again if it was missed in a rotation. See `strandline manual ingestion`."
+      description: "Search the server log for the address to find the error and the sender's User-Agent. Correct the sender, or add its token again if it was missed in a rotation. See `strandline manual ingestion`."
   - alert: StrandlineSenderThrottled
     expr: >-
       max without (instance, node) (strandline_write_sender_rejected_seconds{outcome="quota"}

@@ -24,7 +24,7 @@ var (
 		severity: critical,
 		expr:     `max without (instance, node) (strandline_write_sender_rejected_seconds{outcome!~"partial|quota"})`,
 		summary:  "The writes of " + senderTemplate + " are rejected ({{ $labels.outcome }}), and their samples are lost.",
-		remedy:   "The notifications in the web UI show the sender's User-Agent, and the server log shows the error. Correct the sender, or add its token again if it was missed in a rotation. See `strandline manual ingestion`.",
+		remedy:   "Search the server log for the address to find the error and the sender's User-Agent. Correct the sender, or add its token again if it was missed in a rotation. See `strandline manual ingestion`.",
 	})
 
 	SenderThrottled = declare(Condition{
