@@ -1,3 +1,7 @@
+// With the race detector, sync.Pool drops values at random, so a Pool does not retain them reliably.
+
+//go:build !race
+
 package budget_test
 
 import (
