@@ -7,7 +7,7 @@
 //	go run ./bench series [--cases LIST] [--series N]   high cardinality and series churn
 //	go run ./bench capacity [--limits LIST]             series with the labels of Kubernetes that fit in a memory limit
 //	go run ./bench day [--modes LIST]                   the steady state of repeated rules and dashboards
-//	go run ./bench query [--quick] [--sets LIST]        query latency and CPU time, on recent and on flushed data
+//	go run ./bench query [--quick] [--sets LIST]        latency and CPU time of queries, remote read, export and lookups
 //	go run ./bench months [--data DIR]                  query latency, memory and disk usage with months and years of data
 //	go run ./bench kubernetes [--data DIR]              ingestion and queries with the labels, churn and joins of Kubernetes
 //	go run ./bench aging [--only LIST] [--data DIR]     memory, CPU time and disk usage with 500,000 and 5 million ended series
@@ -48,6 +48,19 @@
 // sets, servers or both, and "stop" selects the clean stop. To compare a change with an earlier binary:
 //
 //	go run ./bench disk --only strandline,kubernetes,stop --baseline BINARY
+//
+// # Queries
+//
+// --sets selects among:
+//
+//	dashboards  range queries over 100,000 recent series
+//	requests    on the same data: a count of all series, a sort, streamed remote read, export, lookups with a limit,
+//	            and small queries on 64 connections; with the CPU time per series and per sample
+//	windows     range queries with windows of an hour to a day, and then remote read, export and lookups, on compacted data
+//	unselected  the effect of series that a query does not select
+//
+// The report ends with the mean and the worst ratio for each kind of request and each other server. With
+// --baseline BINARY, the benchmark fails unless every response equals that of the earlier binary.
 //
 // # Sick node
 //

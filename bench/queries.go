@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/bench/workload"
@@ -97,6 +99,8 @@ type queryOptions struct {
 	quick bool
 	work  string
 	runs  int
+
+	summary querySummary
 }
 
 // queryBench measures the cost of queries on servers that hold the same data.
@@ -108,13 +112,21 @@ func queryBench(ctx context.Context, out *report, args []string) (err error) {
 	fs.StringVar(&o.work, "work", os.TempDir(), "directory for request bodies and server data")
 	baseline := fs.String("baseline", "", "path of an earlier Strandline binary to run as the last server")
 	fs.IntVar(&o.runs, "runs", 5, "number of times to run each query")
-	sets := fs.String("sets", "dashboards,windows,unselected", "comma-separated list of query sets: dashboards, windows or unselected")
+	sets := fs.String("sets", "dashboards,requests,windows,unselected", "comma-separated list of query sets: dashboards, requests, windows or unselected")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if o.runs < 1 {
 		return fmt.Errorf("--runs must be positive, got %d", o.runs)
 	}
+	selected := map[string]bool{}
+	for name := range strings.SplitSeq(*sets, ",") {
+		if !slices.Contains([]string{"dashboards", "requests", "windows", "unselected"}, name) {
+			return fmt.Errorf("unknown query set %q: use dashboards, requests, windows or unselected", name)
+		}
+		selected[name] = true
+	}
+
 	specs, err := o.specs()
 	if err != nil {
 		return err
@@ -123,31 +135,47 @@ func queryBench(ctx context.Context, out *report, args []string) (err error) {
 		return err
 	}
 	out.begin("Queries")
-	out.printf("\nAll servers hold the same data, and result caches are disabled. Each query runs at least %d times. The latency is the median\n"+
-		"and the CPU time is the mean, both in milliseconds. Relative figures are geometric means over all queries. The servers\n"+
-		"flush and compact their data before the queries with windows of an hour to a day.\n", o.runs)
-	for name := range strings.SplitSeq(*sets, ",") {
-		switch name {
-		case "dashboards":
-			err = o.compare(ctx, out, dashboards, specs)
-		case "windows":
-			err = o.compare(ctx, out, longWindows, specs)
-		case "unselected":
-			err = o.unselected(ctx, out, specs[:1])
-		default:
-			return fmt.Errorf("unknown query set %q: use dashboards, windows or unselected", name)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+	out.printf("\nAll servers hold the same data, and result caches are disabled. After a warm-up, each range query runs at least %d times,\n"+
+		"or once on Prometheus. The latency is the median and the CPU time is the mean, both in milliseconds. Relative figures are\n"+
+		"geometric means. The servers flush and compact their data before the queries with windows of an hour to a day.\n", o.runs)
+
+	if selected["dashboards"] || selected["requests"] {
+		if err := o.recent(ctx, out, specs, selected["dashboards"], selected["requests"]); err != nil {
+			return fmt.Errorf("recent data: %w", err)
 		}
 	}
-	return nil
+	if selected["windows"] {
+		err := o.measure(ctx, longWindows, specs, func(servers []*peers.Process, info workload.Info) error {
+			if err := o.table(ctx, out, servers, longWindows, info); err != nil {
+				return err
+			}
+			return o.requestTable(ctx, out, servers, info, true)
+		})
+		if err != nil {
+			return fmt.Errorf("windows: %w", err)
+		}
+	}
+	if selected["unselected"] {
+		if err := o.unselected(ctx, out, specs[:1]); err != nil {
+			return fmt.Errorf("unselected: %w", err)
+		}
+	}
+
+	return o.summary.report(out, specs[0].Name)
 }
 
-func (o *queryOptions) compare(ctx context.Context, out *report, s shapes, specs []peers.Spec) error {
-	return o.measure(ctx, s, specs, func(servers []*peers.Process, info workload.Info) error {
-		out.printf("\n## %s\n\n- Workload: %d series, %d samples, %d queries\n", s.name, info.Series, info.Samples, len(s.exprs))
-		return o.table(ctx, out, servers, s, info)
+// recent measures the queries of dashboards, the other requests, or both. They use the same data.
+func (o *queryOptions) recent(ctx context.Context, out *report, specs []peers.Spec, queries, requests bool) error {
+	return o.measure(ctx, dashboards, specs, func(servers []*peers.Process, info workload.Info) error {
+		if queries {
+			if err := o.table(ctx, out, servers, dashboards, info); err != nil {
+				return err
+			}
+		}
+		if requests {
+			return o.requestTable(ctx, out, servers, info, false)
+		}
+		return nil
 	})
 }
 
@@ -204,10 +232,16 @@ func (o *queryOptions) measure(ctx context.Context, s shapes, specs []peers.Spec
 			if _, err := sendFile(ctx, p, path); err != nil {
 				return fmt.Errorf("%s: %w", p.Name, err)
 			}
-			if err := p.Settle(ctx, 90*time.Second); err != nil {
-				return err
-			}
 		}
+
+		var settled errgroup.Group
+		for _, p := range servers {
+			settled.Go(func() error { return p.Settle(ctx, 90*time.Second) })
+		}
+		if err := settled.Wait(); err != nil {
+			return err
+		}
+
 		if s.flushed {
 			return nil
 		}
@@ -262,6 +296,7 @@ func reportComparisons(out *report, servers []*peers.Process, comparisons []comp
 
 // table runs each query on each server in turn, and reports the costs and their ratios.
 func (o *queryOptions) table(ctx context.Context, out *report, servers []*peers.Process, s shapes, info workload.Info) error {
+	out.printf("\n## %s\n\n- Workload: %d series, %d samples, %d queries\n", s.name, info.Series, info.Samples, len(s.exprs))
 	columns := []string{"Query"}
 	for _, p := range servers {
 		columns = append(columns, p.Name+" latency", "CPU time")
@@ -283,8 +318,16 @@ func (o *queryOptions) table(ctx context.Context, out *report, servers []*peers.
 			comparisons[i].add(costs[0], costs[i])
 			memory[i] = max(memory[i], costs[i].memory)
 			out.printf(" %.2f | %.2f |", costs[i].wall.Seconds()*1000, costs[i].cpu.Seconds()*1000)
+			if i > 0 {
+				o.summary.add(kindRangeQuery, "`"+expr+"`", p.Name, ratio(costs[0].wall, costs[i].wall), ratio(costs[0].cpu, costs[i].cpu))
+			}
 		}
 		out.printf("\n")
+
+		r := &apiRequest{name: "`" + expr + "`", paths: []string{s.path(expr, info)}}
+		if err := o.summary.checkResponse(ctx, http.DefaultClient, servers, r); err != nil {
+			return fmt.Errorf("%s: %w", expr, err)
+		}
 	}
 	reportComparisons(out, servers, comparisons)
 	out.table("Server", "Maximum memory used by one query (MiB)")
@@ -301,10 +344,19 @@ func ratio(a, b time.Duration) float64 {
 	return float64(max(a, least)) / float64(max(b, least))
 }
 
+// path returns the request for a range query that ends with the data.
+func (s shapes) path(expr string, info workload.Info) string {
+	return request{expr: expr, end: time.UnixMilli(info.End), span: s.span, step: cmp.Or(s.steps[expr], s.step)}.path()
+}
+
 // run measures a range query that ends with the data.
 func (o *queryOptions) run(ctx context.Context, p *peers.Process, expr string, s shapes, info workload.Info) (cost, error) {
-	r := request{expr: expr, end: time.UnixMilli(info.End), span: s.span, step: cmp.Or(s.steps[expr], s.step)}
-	c, err := measureRequest(ctx, p, r.path(), o.runs)
+	runs := o.runs
+	if strings.HasPrefix(p.Name, prometheusName) {
+		runs = 1 // Otherwise its queries would take most of the benchmark's time.
+	}
+
+	c, err := measureRequest(ctx, p, s.path(expr, info), runs)
 	if err != nil {
 		return cost{}, fmt.Errorf("%s: %w", expr, err)
 	}

@@ -15,6 +15,7 @@ import (
 const (
 	strandlineName = "Strandline"
 	victoriaName   = "VictoriaMetrics"
+	prometheusName = "Prometheus"
 )
 
 // serverFlags selects the servers to compare and locates their binaries. The peers are not looked
@@ -59,7 +60,7 @@ func (f *serverFlags) specs(victoriaArgs ...string) ([]peers.Spec, error) {
 			spec.Name = victoriaName
 		case "prometheus":
 			spec = peers.Prometheus(f.prometheus)
-			spec.Name = "Prometheus"
+			spec.Name = prometheusName
 		default:
 			return nil, fmt.Errorf("unknown server %q: use strandline, victoria-metrics or prometheus", name)
 		}
