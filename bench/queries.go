@@ -127,7 +127,7 @@ func queryBench(ctx context.Context, out *report, args []string) (err error) {
 		selected[name] = true
 	}
 
-	specs, err := o.specs()
+	specs, err := o.specs("-search.maxSeries=1000000") // By default, it rejects a lookup that matches more than 30,000 series.
 	if err != nil {
 		return err
 	}
