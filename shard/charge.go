@@ -56,6 +56,6 @@ func blobsBytes(blobs []blob) int {
 
 // memoryBytes returns the memory of a frozen head, which no longer counts as that of the head.
 func (c *FrozenHead) memoryBytes() int64 {
-	const seriesBytes = int(unsafe.Sizeof(frozenSeries{}) + unsafe.Sizeof(generation{}))
+	const seriesBytes = int(unsafe.Sizeof(frozenSeries{}) + unsafe.Sizeof(generation{}) + unsafe.Sizeof(seriesExtension{}))
 	return c.bytes + c.tails + int64(len(c.series)*seriesBytes+len(c.table)*int(unsafe.Sizeof(tableEntry{})))
 }

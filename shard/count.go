@@ -2,7 +2,6 @@ package shard
 
 import (
 	"strings"
-	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/index"
 	"github.com/strandline-db/strandline/shard/model"
@@ -114,7 +113,7 @@ func (m Memory) Total() int64 { return m.Series + m.Labels + m.Index + m.Samples
 
 func (h *head) memoryLocked() Memory {
 	return Memory{
-		Series:  int64(h.mu.byNo.held)*int64(unsafe.Sizeof(series{})+8) + h.mu.byKey.Bytes(),
+		Series:  h.mu.byNo.bytes + h.mu.byKey.Bytes(),
 		Labels:  h.mu.keys.Bytes(),
 		Index:   h.mu.postings.Bytes(),
 		Samples: h.mem.bytes + h.mem.tails,

@@ -82,7 +82,7 @@ func (h *head) chooseLocked(c Dedup) {
 		if s.lastT < t {
 			s.hidden = true // the sample at lastT may be gone: a retry of it brings something
 		}
-		if s.active.any() && s.active.minT < t {
+		if minT, _ := s.activeRange(); s.hasActive() && minT < t {
 			s.endGeneration(c.Index)
 		}
 	}

@@ -156,7 +156,7 @@ func (h *head) deleteLocked(d *Delete) {
 			if s.emptiedBy(d) { // a later entry drops it, so that it stops counting against limits
 				s.idle.sweeps[presentClock], h.mu.emptied = idleSweeps+1, true
 			}
-			if s.active.any() && s.active.minT <= d.MaxT && s.active.maxT >= d.MinT {
+			if minT, maxT := s.activeRange(); s.hasActive() && minT <= d.MaxT && maxT >= d.MinT {
 				s.endGeneration(d.Index)
 			}
 		}

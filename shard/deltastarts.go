@@ -73,12 +73,14 @@ func (h *head) precedingTime(no uint32, t int64, scratch *model.Columns) int64 {
 	if s == nil {
 		return math.MinInt64
 	}
-	if s.active.hasHistograms() {
-		last := &s.active.more.inOrder.last
+
+	active := s.active()
+	if active.hasHistograms() {
+		last := &active.more.inOrder.last
 		if last.t == t && temporality.IsDelta(last.st) {
 			return temporality.Start(last.st)
 		}
-		if latest := max(s.active.more.histMaxT, s.lastT); latest < t {
+		if latest := max(active.more.histMaxT, s.lastT); latest < t {
 			return latest
 		}
 	}
@@ -86,7 +88,7 @@ func (h *head) precedingTime(no uint32, t int64, scratch *model.Columns) int64 {
 		return s.lastT
 	}
 	scratch.Reset()
-	s.active.tail.Read(scratch)
+	active.tail.Read(scratch)
 	i, found := slices.BinarySearch(scratch.T, t)
 	switch {
 	case found && len(scratch.ST) > 0 && temporality.IsDelta(scratch.ST[i]):

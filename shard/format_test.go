@@ -52,13 +52,17 @@ func TestGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	deleted := sampleManifest()
-	deleted.Deletes, deleted.Purge, deleted.Blocks[0].DeletedBy = deletes{newReader(sampleDelete()[1:]).deletion()}, 3, 2
+	deleted.Deletes = deletes{newReader(sampleDelete()[1:]).deletion()}
+	deleted.Purge = 3
+	deleted.Blocks[0].DeletedBy = 2
 	manifestDeletes, err := encodeManifest(deleted)
 	if err != nil {
 		t.Fatal(err)
 	}
 	retained, r := sampleManifest(), newReader(sampleRetention()[1:])
-	retained.Cut, retained.Blocks[0].RetainedBy, retained.Blocks[0].ExpiredRules = r.Varint(), 2, 1
+	retained.Cut = r.Varint()
+	retained.Blocks[0].RetainedBy = 2
+	retained.Blocks[0].ExpiredRules = 1
 	retained.Retention = &Retention{Index: 17, Rules: r.cutoffs(), Former: []FormerRules{{17, Cutoffs{{T: 0}}}}}
 	manifestRules, err := encodeManifest(retained)
 	if err != nil {
@@ -69,7 +73,9 @@ func TestGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	sealed.Seals = append(sealing.state().seals, Seal{Index: 2, MinT: 100, MaxT: 299, Cut: -50, Rules: Cutoffs{{T: 0}}})
-	sealed.Blocks[0].Object, sealed.Blocks[0].Seal, sealed.Blocks[0].RollupBytes = sealed.Seals[0].Block.Object, 1, 64
+	sealed.Blocks[0].Object = sealed.Seals[0].Block.Object
+	sealed.Blocks[0].Seal = 1
+	sealed.Blocks[0].RollupBytes = 64
 	manifestSeals, err := encodeManifest(sealed)
 	if err != nil {
 		t.Fatal(err)
@@ -98,10 +104,11 @@ func TestGolden(t *testing.T) {
 	}
 	var c model.Columns
 	s := h.mu.byNo.get(1)
-	s.active.tail.Read(&c)
+	active := s.active()
+	active.tail.Read(&c)
 	outOfOrder := 0
-	s.active.outOfOrder.Each(func(samplebuf.Sample) { outOfOrder++ })
-	if !slices.Equal(c.ST, []int64{1000, 0}) || outOfOrder != 1 || len(s.active.more.hist)+int(s.active.more.inOrder.samples) != 2 {
+	active.outOfOrder.Each(func(samplebuf.Sample) { outOfOrder++ })
+	if !slices.Equal(c.ST, []int64{1000, 0}) || outOfOrder != 1 || len(active.more.hist)+int(active.more.inOrder.samples) != 2 {
 		t.Fatalf("%+v", s)
 	}
 }

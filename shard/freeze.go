@@ -50,16 +50,20 @@ func (h *head) freeze() *FrozenHead {
 		if c.table != nil && !s.dropped {
 			c.table = append(c.table, tableEntry{s.no, s.key})
 		}
-		if s.active.any() {
+		if s.hasActive() {
 			s.endGeneration(c.applied)
-		} else if s.older == nil {
+		} else if s.older() == nil {
 			s.idle.flushes = oneMore(s.idle.flushes)
 		}
-		for g := s.older; g != nil; g = g.next {
+		for g := s.older(); g != nil; g = g.next {
 			c.series = append(c.series, frozenSeries{key: s.key, no: s.no, generation: g})
 		}
 	}
-	h.mu.samples, h.mem.bytes, h.mem.tails, h.mu.flushing = 0, 0, 0, h.spanLocked()
+
+	h.mu.samples = 0
+	h.mem.bytes = 0
+	h.mem.tails = 0
+	h.mu.flushing = h.spanLocked()
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 	h.publishUsageLocked()
 	return c
@@ -110,18 +114,18 @@ func (h *head) unfreeze(c *FrozenHead) {
 // reviveLocked makes a series' last generation, old, active again. What has come since is stored
 // behind it, in the order that its kinds have.
 func (h *head) reviveLocked(s *series, old *store) {
-	at := &s.older
-	for *at != nil && &(*at).store != old {
-		at = &(*at).next
-	}
-	if *at == nil || (*at).next != nil {
+	if last := s.lastEnded(); last == nil || &last.store != old {
 		return
 	}
+
 	h.saveLocked(s)
-	newer := s.active
-	s.active, *at = *old, nil
-	if s.active.tail.Len() > 0 { // the last sample is another one now
-		s.compressTail(&h.mem, math.NaN())
+	newer := s.active()
+	active := s.expand(&h.mem)
+	*active = *old
+	s.removeLastEnded()
+
+	if active.tail.Len() > 0 { // the last sample is another one now
+		active.chunks = h.mem.compressTail(&active.tail, active.chunks, math.NaN())
 	}
 	if old.maxT > s.lastT { // the newer ones began anew: see fresh
 		s.lastT, s.hidden = old.maxT, true
@@ -135,18 +139,18 @@ func (h *head) reviveLocked(s *series, old *store) {
 		if i < len(m.cols.ST) {
 			st = m.cols.ST[i]
 		}
-		s.active.dropHist(&h.mem, t)
-		s.active.addOutOfOrder(samplebuf.Sample{T: t, V: m.cols.V[i], ST: st})
+		active.dropHist(&h.mem, t)
+		active.addOutOfOrder(samplebuf.Sample{T: t, V: m.cols.V[i], ST: st})
 	}
 	for _, b := range m.hist {
 		s.addHistogram(&h.mem, b)
 	}
 	for _, iv := range m.intervals {
-		s.active.addInterval(&h.mem, iv)
+		active.addInterval(&h.mem, iv)
 	}
 	if newer.more != nil {
 		for _, b := range newer.more.exemplars {
-			s.active.addExemplar(&h.mem, b)
+			active.addExemplar(&h.mem, b)
 		}
 	}
 }
@@ -158,13 +162,15 @@ func (h *head) thawLocked(c *FrozenHead) {
 	var dropped []uint32
 	left := model.TimeRange{MinT: math.MaxInt64, MaxT: math.MinInt64}
 	for s := range h.mu.byNo.allSeen { // in memory order, unlike c.series
-		if s.older == nil {
+		g := s.older()
+		if g == nil {
 			continue
 		}
-		for s.older != nil && s.older.to <= c.applied {
-			s.older = s.older.next
+		for g != nil && g.to <= c.applied {
+			g = g.next
 		}
-		if s.older != nil {
+		s.setOlder(g)
+		if g != nil {
 			left = h.mu.flushing
 		}
 		if s.dropped {

@@ -274,9 +274,8 @@ func (h *head) insertLocked(no uint32, key []byte) *series {
 // numberLocked is insertLocked, but that the series is not found by its key yet.
 func (h *head) numberLocked(no uint32, key []byte) *series {
 	packed, labels := h.mu.keys.Add(key)
-	s := newSeries(no, packed)
+	s := h.mu.byNo.put(newSeries(no, packed))
 	h.mu.counted.add(key, 1)
-	h.mu.byNo.put(s)
 	h.mu.postings.Add(no, labels...)
 	h.mu.nextNo = max(h.mu.nextNo, no+1)
 	h.mu.numbered++
@@ -318,22 +317,22 @@ func (h *head) purgeLocked(numbers []uint32) {
 		h.mu.gone = append(h.mu.gone, numbers...)
 		return
 	}
-	numbers = append(numbers, h.mu.gone...)
+	numbers = index.SortSet(slices.Concat(numbers, h.mu.gone))
 	h.mu.gone = nil
 	gone := make([]uint32, 0, len(numbers))
 	for _, no := range numbers {
 		s := h.mu.byNo.seen(no)
-		if s == nil || !s.dropped || s.active.any() || s.older != nil {
+		if s == nil || !s.dropped || s.hasData() {
 			continue
 		}
 		if s.historical {
 			h.releaseHistoricalLocked(s)
 		}
-		h.mu.byNo.forget(no)
 		h.mu.keys.Remove(s.key)
 		gone = append(gone, no)
 	}
 	if len(gone) > 0 {
+		h.mu.byNo.forget(gone)
 		h.mu.postings.Remove(gone)
 	}
 	if h.mu.keys.Sparse() && len(h.mu.watch.leaving)+len(h.snapshots.all) == 0 { // they refer to keys too
@@ -604,7 +603,7 @@ func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 	if exemplar {
 		kind = tailExemplar
 		h.mu.counts.Exemplars++
-		out = s.active.addExemplar(&h.mem, b)
+		out = s.expand(&h.mem).addExemplar(&h.mem, b)
 	} else {
 		h.mu.counts.Histograms++
 		out = h.addHistogramLocked(s, b)
@@ -631,7 +630,7 @@ func (h *head) addHistogramLocked(s *series, b blob) outcome {
 	}
 	if b.t <= s.lastT {
 		s.hidden = s.hidden || b.t == s.lastT
-		if out == stored && s.active.hasFloat(&h.mem, b.t) {
+		if out == stored && s.expand(&h.mem).hasFloat(&h.mem, b.t) {
 			out = overwritten
 		}
 	}

@@ -25,8 +25,8 @@ func TestLargeRetry(t *testing.T) {
 			t.Fatalf("sample %d again: %v", i, out)
 		}
 	}
-	if h.bytes != before || s.active.outOfOrder != nil {
-		t.Errorf("%d bytes before the retry, %d after it, samples out of order: %v", before, h.bytes, s.active.outOfOrder)
+	if h.bytes != before || s.active().outOfOrder != nil {
+		t.Errorf("%d bytes before the retry, %d after it, samples out of order: %v", before, h.bytes, s.active().outOfOrder)
 	}
 	// Chunks that are added later are searched too.
 	for i := range int64(2 * tailCap) {
@@ -50,8 +50,8 @@ func TestOneFarAhead(t *testing.T) {
 		cut := r.Freeze()
 		w.apply(w.encode(scrapes(w.now, 20)))
 		for s := range r.head.mu.byNo.allSeen {
-			if s.active.outOfOrder != nil || s.active.tail.Len() != 20 {
-				t.Errorf("series %d: %d samples are in order", s.no, s.active.tail.Len())
+			if a := s.active(); a.outOfOrder != nil || a.tail.Len() != 20 {
+				t.Errorf("series %d: %d samples are in order", s.no, a.tail.Len())
 			}
 		}
 		if giveUp {

@@ -264,7 +264,7 @@ func (a *headHistograms) appendWithin(d *chunk.Decoder, dst []blob, minT, maxT i
 
 // addHistogram stores a copy of a histogram. It does not look at the floats.
 func (s *series) addHistogram(h *headMem, b blob) outcome {
-	m := s.active.blobsAt(b.t)
+	m := s.expand(h).blobsAt(b.t)
 	if m.inOrder == nil {
 		m.inOrder, m.histMaxT = &headHistograms{}, math.MinInt64
 	}

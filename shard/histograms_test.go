@@ -318,7 +318,7 @@ func TestHeadCompressesHistograms(t *testing.T) {
 		no += histTailSamples
 		s := newSeries(no-1, 0) // its first tail is a long one
 		for i := range c.t {
-			h.addBlobLocked(s, c.at(i), false)
+			h.addBlobLocked(&s, c.at(i), false)
 		}
 	})
 	if allocations > 6 {

@@ -35,15 +35,17 @@ func oneMore(n uint8) uint8 { return min(n, math.MaxUint8-1) + 1 }
 // samples in memory.
 func (s *series) emptiedBy(d *Delete) bool {
 	inRange := func(st *store) bool { return !st.any() || d.has(st.minT) && d.has(st.maxT) }
-	for g := s.older; g != nil; g = g.next {
+	for g := s.older(); g != nil; g = g.next {
 		if !inRange(&g.store) {
 			return false
 		}
 	}
-	if s.lastT == math.MinInt64 && !s.active.any() && s.older == nil {
+	if s.lastT == math.MinInt64 && !s.hasData() {
 		return d.MaxT >= farTime // the newest sample is in a block, and its time is unknown
 	}
-	return inRange(&s.active) && (s.lastT == math.MinInt64 || d.has(s.lastT))
+
+	active := s.active()
+	return inRange(&active) && (s.lastT == math.MinInt64 || d.has(s.lastT))
 }
 
 // dataClocks tell the time by the samples that come. They stand still while nothing is written.
@@ -110,8 +112,8 @@ func (s *Shard) Sweep(now time.Time, idleAfter time.Duration) (idle bool) {
 	}
 	for x := range h.mu.byNo.all {
 		t := x.lastT
-		if x.active.any() {
-			t = max(t, x.active.maxT)
+		if _, maxT := x.activeRange(); x.hasActive() {
+			t = max(t, maxT)
 		}
 		if t >= minT && t <= maxT {
 			x.idle.sweeps[clock] = oneMore(x.idle.sweeps[clock])
@@ -129,7 +131,7 @@ func (s *Shard) Idle(n int) []uint32 {
 	defer h.mu.RUnlock()
 	var out []uint32
 	for x := range h.mu.byNo.all {
-		if int(x.idle.flushes) >= n && !x.active.any() && x.older == nil || x.idle.expired() {
+		if int(x.idle.flushes) >= n && !x.hasData() || x.idle.expired() {
 			out = append(out, x.no)
 		}
 	}

@@ -69,12 +69,13 @@ func (h *head) addIntervalLocked(r *reader, s *series, b blob, tooOld bool) int 
 		return len(iv.T)
 	}
 	h.saveLocked(s)
-	s.active.addInterval(&h.mem, iv)
+	active := s.expand(&h.mem)
+	active.addInterval(&h.mem, iv)
 	s.idle = idleness{}
 	h.mu.samples += int64(len(iv.T))
 	h.mu.counts.Samples += int64(len(iv.T))
-	h.mu.minT = min(h.mu.minT, s.active.minT)
-	h.mu.maxT = max(h.mu.maxT, s.active.maxT)
+	h.mu.minT = min(h.mu.minT, active.minT)
+	h.mu.maxT = max(h.mu.maxT, active.maxT)
 	h.mu.written.times.mark(b.t)
 	h.mu.changes.mark(b.t)
 	for _, t := range h.mu.tails {

@@ -30,7 +30,8 @@ func AppendKeepOp(dst []byte, cut, maxT int64) []byte {
 // keepLocked sets the cut and keeps k, at the end of its entry: all that the entry brought
 // comes before it.
 func (h *head) keepLocked(k Keep, cut int64) {
-	k.MinT, k.MaxT, h.mu.cut = h.mu.cut, h.alignEndLocked(k.MaxT), h.alignLocked(cut)
+	k.MinT, k.MaxT = h.mu.cut, h.alignEndLocked(k.MaxT)
+	h.mu.cut = h.alignLocked(cut)
 	h.mu.keeps = append(slices.Clip(h.mu.keeps), k) // readers have the old ones
 	h.mu.seals = h.mu.seals.without(Seal.open)      // its object might have no samples left
 	h.expireSealsLocked(max(k.MinT, h.mu.cut), k.MaxT)
@@ -39,7 +40,7 @@ func (h *head) keepLocked(k Keep, cut int64) {
 		if s.lastT < k.MinT || s.lastT > k.MaxT {
 			s.hidden = true // the sample at lastT is gone: a retry of it brings something
 		}
-		if s.active.any() && (s.active.minT < k.MinT || s.active.maxT > k.MaxT) {
+		if minT, maxT := s.activeRange(); s.hasActive() && (minT < k.MinT || maxT > k.MaxT) {
 			s.endGeneration(k.Index)
 		}
 	}

@@ -54,9 +54,11 @@ func TestKeysOfOneHash(t *testing.T) {
 		t.Fatal("the keys are not what they should be")
 	}
 	h := newHead(&Symbols{})
-	first, second := h.insertLocked(1, a), h.insertLocked(2, b)
-	find := func(key []byte, want *series) {
+	h.insertLocked(1, a)
+	h.insertLocked(2, b)
+	find := func(key []byte, no uint32) {
 		t.Helper()
+		want := h.mu.byNo.get(no)
 		if got := h.lookupLocked(model.HashKey(key), key); got != want {
 			t.Errorf("found %p, want %p", got, want)
 		}
@@ -66,11 +68,11 @@ func TestKeysOfOneHash(t *testing.T) {
 			t.Errorf("a write found %p, want %p", got, want)
 		}
 	}
-	find(a, first)
-	find(b, second)
-	h.removeLocked([]uint32{first.no})
-	find(a, nil)
-	find(b, second)
+	find(a, 1)
+	find(b, 2)
+	h.removeLocked([]uint32{1})
+	find(a, 0)
+	find(b, 2)
 }
 
 // keysOfOneHash undoes in the second stripe of 32 bytes what xxHash64 made of a change in the first.

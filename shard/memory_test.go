@@ -13,7 +13,7 @@ import (
 // TestMemoryOfASeries holds the head of a fleet to its budget. Heap bytes are counted, not
 // estimated.
 func TestMemoryOfASeries(t *testing.T) {
-	const series, scrapes, budget = 50_000, 12, 330
+	const series, scrapes, budget = 50_000, 12, 220
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()

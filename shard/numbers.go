@@ -1,18 +1,29 @@
 package shard
 
-// numbers finds series by number. Numbers ascend from 1 without large gaps, so pages of them serve,
-// which go with the last series on them: numbers are never used again. Pages lie in books, which
-// go likewise, so that years of series that came and went leave next to nothing.
+import (
+	"slices"
+	"unsafe"
+)
+
+// numbers stores the series of a head, and finds them by number. Numbers ascend and are never reused, so series are
+// stored by value in pages of consecutive numbers, which are grouped in books. A page or a book is freed with its last
+// series, so that years of churn leave almost nothing behind.
+//
+// put and forget can move the other series of a page. A *series from before such a call must not be used to read or
+// change samples.
 type numbers struct {
-	books []*numberBook
-	live  int // that payloads may name
-	held  int // those, and dropped ones until they are flushed: what reads see
+	books  []*numberBook
+	newest *numberPage // the page of the last put
+	live   int         // series that payloads can refer to
+	held   int         // series that reads see: the live ones, and dropped ones until they are flushed
+	bytes  int64       // of the books and pages
 }
 
-// onPage and inBook are how many numbers each has.
+// onPage and inBook are the sizes of the number ranges. A full page has 32 KiB of series, which the allocator aligns
+// with cache lines and stores without a header.
 const (
-	onPage = 128
-	inBook = 256 * onPage
+	onPage = 512
+	inBook = 128 * onPage
 )
 
 type numberBook struct {
@@ -21,11 +32,18 @@ type numberBook struct {
 }
 
 type numberPage struct {
-	at   [onPage]*series
-	held int
+	series []series // can include forgotten ones
+	held   int
+	slots  [onPage]uint16 // by number: the position in series plus one, or 0
 }
 
-// get returns the series that payloads may call no; nil if there is none.
+// The allocated sizes of a book, and of a page without its series.
+const (
+	numberBookBytes = 1152
+	numberPageBytes = 1152
+)
+
+// get returns the series that payloads can refer to by a number, or nil.
 func (n *numbers) get(no uint32) *series {
 	if s := n.seen(no); s != nil && !s.dropped {
 		return s
@@ -33,57 +51,122 @@ func (n *numbers) get(no uint32) *series {
 	return nil
 }
 
-// seen returns the series that reads know as no; nil if there is none.
+// seen returns the series that reads see under a number, or nil.
 func (n *numbers) seen(no uint32) *series {
-	if i := int(no / inBook); i < len(n.books) && n.books[i] != nil {
-		if p := n.books[i].pages[no%inBook/onPage]; p != nil {
-			return p.at[no%onPage]
+	if p := n.pageOf(no); p != nil {
+		if slot := p.slots[no%onPage]; slot != 0 {
+			return &p.series[slot-1]
 		}
 	}
 	return nil
 }
 
-// put adds a series under its number, which is free.
-func (n *numbers) put(s *series) {
-	i := int(s.no / inBook)
+func (n *numbers) pageOf(no uint32) *numberPage {
+	if i := int(no / inBook); i < len(n.books) && n.books[i] != nil {
+		return n.books[i].pages[no%inBook/onPage]
+	}
+	return nil
+}
+
+// put stores a series under its number, which must be unused.
+func (n *numbers) put(s series) *series {
+	p := n.pageOf(s.no)
+	if p == nil {
+		p = n.addPage(s.no)
+	}
+	if len(p.series) == cap(p.series) {
+		n.resize(p, min(2*p.held, onPage))
+	}
+
+	p.series = append(p.series, s)
+	p.slots[s.no%onPage] = uint16(len(p.series))
+	p.held++
+	n.books[s.no/inBook].held++
+	n.live++
+	n.held++
+	return &p.series[len(p.series)-1]
+}
+
+// addPage adds the page for a number. A series table has gaps after churn, so the new page is sized like the previous
+// one, whose spare capacity is freed.
+func (n *numbers) addPage(no uint32) *numberPage {
+	const minCapacity = 8
+	capacity := minCapacity
+	if previous := n.newest; previous != nil && previous.held > 0 {
+		capacity = max(capacity, previous.held)
+		n.trim(previous, cap(previous.series))
+	}
+
+	i := int(no / inBook)
 	for i >= len(n.books) {
 		n.books = append(n.books, nil)
 	}
 	if n.books[i] == nil {
 		n.books[i] = &numberBook{}
+		n.bytes += numberBookBytes
 	}
-	p := &n.books[i].pages[s.no%inBook/onPage]
-	if *p == nil {
-		*p = &numberPage{}
-	}
-	(*p).at[s.no%onPage] = s
-	(*p).held++
-	n.books[i].held++
-	n.live++
-	n.held++
+
+	n.newest = &numberPage{}
+	n.books[i].pages[no%inBook/onPage] = n.newest
+	n.bytes += numberPageBytes
+	n.resize(n.newest, capacity)
+	return n.newest
 }
 
-// drop makes payloads forget a series that they may name.
+// resize moves the series of a page to new memory, without the forgotten ones.
+func (n *numbers) resize(p *numberPage, capacity int) {
+	moved := slices.Grow([]series(nil), capacity)
+	if p.held > 0 {
+		for i, slot := range &p.slots {
+			if slot != 0 {
+				moved = append(moved, p.series[slot-1])
+				p.slots[i] = uint16(len(moved))
+			}
+		}
+	}
+
+	n.bytes += int64(cap(moved)-cap(p.series)) * int64(unsafe.Sizeof(series{}))
+	p.series = moved
+}
+
+// trim shrinks a page if its series use clearly less than size.
+func (n *numbers) trim(p *numberPage, size int) {
+	if size-p.held > size/16 {
+		n.resize(p, p.held)
+	}
+}
+
+// drop hides a live series from payloads.
 func (n *numbers) drop(s *series) {
 	s.dropped = true
 	n.live--
 }
 
-// forget makes reads forget a series that was dropped.
-func (n *numbers) forget(no uint32) {
-	b := &n.books[no/inBook]
-	p := &(*b).pages[no%inBook/onPage]
-	(*p).at[no%onPage] = nil
-	n.held--
-	if (*p).held--; (*p).held == 0 {
-		*p = nil
-	}
-	if (*b).held--; (*b).held == 0 {
-		*b = nil
+// forget removes dropped series. numbers must be sorted.
+func (n *numbers) forget(numbers []uint32) {
+	for i, no := range numbers {
+		book, p := n.books[no/inBook], n.pageOf(no)
+		p.slots[no%onPage] = 0
+		p.held--
+		book.held--
+		n.held--
+
+		lastOnPage := i+1 == len(numbers) || numbers[i+1]/onPage != no/onPage
+		if lastOnPage {
+			n.trim(p, len(p.series))
+		}
+		if p.held == 0 {
+			book.pages[no%inBook/onPage] = nil
+			n.bytes -= numberPageBytes
+		}
+		if book.held == 0 {
+			n.books[no/inBook] = nil
+			n.bytes -= numberBookBytes
+		}
 	}
 }
 
-// all yields the series that payloads may name, in order of number.
+// all yields the live series in order of number.
 func (n *numbers) all(yield func(*series) bool) {
 	for s := range n.allSeen {
 		if !s.dropped && !yield(s) {
@@ -106,8 +189,8 @@ func (b *numberBook) each(yield func(*series) bool) bool {
 		if p == nil {
 			continue
 		}
-		for _, s := range &p.at {
-			if s != nil && !yield(s) {
+		for _, slot := range &p.slots {
+			if slot != 0 && !yield(&p.series[slot-1]) {
 				return false
 			}
 		}

@@ -35,7 +35,7 @@ func TestBackfillHistograms(t *testing.T) {
 				if c := h.mu.counts; c.Duplicates != n || c.Overwritten != 1 {
 					t.Errorf("%d duplicates and %d overwritten", c.Duplicates, c.Overwritten)
 				}
-				if !s.active.dropHist(&h.mem, n/2) || s.active.dropHist(&h.mem, n/2) || !s.active.dropHist(&h.mem, n/3) {
+				if !s.expand(&h.mem).dropHist(&h.mem, n/2) || s.expand(&h.mem).dropHist(&h.mem, n/2) || !s.expand(&h.mem).dropHist(&h.mem, n/3) {
 					t.Error("what a float replaces is not found")
 				}
 				h.addBlobLocked(s, blob{t: n / 3, data: data}, false)

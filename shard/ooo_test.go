@@ -76,11 +76,11 @@ func TestOutOfOrderModel(t *testing.T) {
 			model[at] = v
 			if rnd.IntN(300) == 0 {
 				ts, vs := flat(model)
-				moments = append(moments, moment{s.active.snapshot(), ts, vs})
+				moments = append(moments, moment{new(s.active()).snapshot(), ts, vs})
 			}
 		}
 		ts, vs := flat(model)
-		moments = append(moments, moment{s.active.snapshot(), ts, vs})
+		moments = append(moments, moment{new(s.active()).snapshot(), ts, vs})
 		for i, x := range moments {
 			var m merger
 			if err := x.at.read(&chunk.Decoder{}, &m); err != nil {
@@ -113,7 +113,7 @@ func TestInOrderLookup(t *testing.T) {
 	for n := range int64(3 * tailCap) {
 		s.addFloat(&h, at(n).T, at(n).V, at(n).ST)
 		for i := range n + 1 {
-			if got, ok := s.active.inOrder(&h, at(i).T); !ok || got != at(i) {
+			if got, ok := new(s.active()).inOrder(&h, at(i).T); !ok || got != at(i) {
 				t.Fatalf("sample %d of %d: %+v %v, want %+v", i, n+1, got, ok, at(i))
 			}
 		}

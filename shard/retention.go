@@ -114,7 +114,7 @@ func (h *head) separateLocked(index uint64, t int64) {
 		if s.lastT < t {
 			s.hidden = true // the sample at lastT may have expired, so a retry is not a duplicate
 		}
-		if s.active.any() && s.active.minT < t {
+		if minT, _ := s.activeRange(); s.hasActive() && minT < t {
 			s.endGeneration(index)
 		}
 	}

@@ -117,7 +117,7 @@ func (h *head) sealLocked(s Seal) {
 		if s.overlaps(x.lastT, x.lastT) {
 			x.hidden = true // a replica that has restarted would store a retry, so all must
 		}
-		if x.active.any() && s.overlaps(x.active.minT, x.active.maxT) {
+		if x.hasActive() && s.overlaps(x.activeRange()) {
 			x.endGeneration(s.Index)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/internal/samplebuf"
-	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -80,28 +79,6 @@ func (s *store) widen(t int64) {
 	s.minT, s.maxT = min(s.minT, t), max(s.maxT, t)
 }
 
-// series is one series of the head. Its key never changes; the rest is guarded
-// by the shard's lock. What the usual sample touches comes first: one cache line.
-type series struct {
-	lastT   int64   // last in-order float since the head began, or math.MinInt64
-	lastV   float64 // the same sample's
-	no      uint32
-	key     serieskeys.Ref
-	idle    idleness
-	hidden  bool     // what is at lastT is not lastV alone: it has a start time, or a histogram has replaced it
-	dropped bool     // payloads may not name it any more
-	watched interest // whether someone wants to hear of its samples
-
-	historical bool // see HistoryLimit
-
-	active store
-	older  *generation // ended and not yet in live blocks, oldest first; usually nil
-}
-
-func newSeries(no uint32, key serieskeys.Ref) *series {
-	return &series{no: no, key: key, lastT: math.MinInt64}
-}
-
 // generation is what a series has gathered up to one log entry.
 type generation struct {
 	store
@@ -111,13 +88,40 @@ type generation struct {
 
 // endGeneration makes what is active a generation that ends with an entry.
 func (s *series) endGeneration(to uint64) {
-	at := &s.older
-	for *at != nil {
-		at = &(*at).next
+	ended := &generation{store: s.active(), to: to}
+	oldest := ended
+	if last := s.lastEnded(); last != nil {
+		last.next = ended
+		oldest = s.older()
 	}
-	*at = &generation{store: s.active, to: to}
-	s.active = store{}
+	s.clearActive(oldest)
 }
+
+// lastEnded returns the newest generation before the active one, or nil.
+func (s *series) lastEnded() *generation {
+	g := s.older()
+	for g != nil && g.next != nil {
+		g = g.next
+	}
+	return g
+}
+
+// removeLastEnded removes the result of lastEnded, which must exist.
+func (s *series) removeLastEnded() {
+	g := s.older()
+	if g.next == nil {
+		s.setOlder(nil)
+		return
+	}
+
+	for g.next.next != nil {
+		g = g.next
+	}
+	g.next = nil
+}
+
+// hasData reports whether any generation of the series is in the head.
+func (s *series) hasData() bool { return s.hasActive() || s.older() != nil }
 
 // outcome of storing one float.
 type outcome uint8
@@ -134,40 +138,58 @@ func (a *store) fresh() bool { return a.tail.Len() == 0 && len(a.chunks) == 0 &&
 
 // addFloat stores a sample.
 func (s *series) addFloat(h *headMem, t int64, v float64, st int64) outcome {
-	a := &s.active
-	replaced := a.more != nil && a.dropHist(h, t)
+	x := samplebuf.Sample{T: t, ST: st, V: v}
+	if s.fitsInline(t) {
+		s.addInline(h, x)
+		return stored
+	}
+
+	a := s.active()
+	replaced := a.dropHist(h, t)
+	out := stored
 	if t <= s.lastT && (t == s.lastT || !a.fresh()) {
-		out := s.addOutOfOrder(h, t, v, st)
-		if replaced {
-			out = overwritten
-		}
-		return out
+		out = s.addOutOfOrder(h, t, v, st)
+	} else {
+		s.addInOrder(h, s.expand(h), x)
 	}
-	a.widen(t)
-	before := a.tail.Cap()
-	if s.tailFull() {
-		s.compressTail(h, v)
-	}
-	a.tail.Add(samplebuf.Sample{T: t, ST: st, V: v}, samplebuf.Sample{T: s.lastT, V: s.lastV})
-	h.tails += a.tail.Cap() - before
-	s.lastT, s.lastV, s.hidden = t, v, st != 0
+
 	if replaced {
 		return overwritten
 	}
-	return stored
+	return out
+}
+
+// addInOrder is addInline for an expanded generation.
+func (s *series) addInOrder(h *headMem, a *store, x samplebuf.Sample) {
+	a.widen(x.T)
+	if a.tail.Len() == s.tailLimit(len(a.chunks) > 0) {
+		a.chunks = h.compressTail(&a.tail, a.chunks, x.V)
+	}
+	s.addToTail(h, &a.tail, x)
+}
+
+// addToTail makes x the last in-order float.
+func (s *series) addToTail(h *headMem, tail *samplebuf.Tail, x samplebuf.Sample) {
+	before := tail.Cap()
+	tail.Add(x, samplebuf.Sample{T: s.lastT, V: s.lastV})
+	h.tails += tail.Cap() - before
+
+	s.lastT, s.lastV = x.T, x.V
+	s.hidden = x.ST != 0
 }
 
 // addOutOfOrder stores a sample at or before the newest. The usual case is a retry of
 // what was just sent, which must leave nothing behind. One that differs in its start time is
 // none: another replica, which has flushed what was there, has only the later one.
 func (s *series) addOutOfOrder(h *headMem, t int64, v float64, st int64) outcome {
-	a := &s.active
 	if t == s.lastT {
 		if math.Float64bits(v) == math.Float64bits(s.lastV) && st == 0 && !s.hidden {
 			return duplicate
 		}
 		s.hidden = true
 	}
+
+	a := s.active()
 	out := stored
 	old, ok := a.outOfOrder.Find(t)
 	if !ok {
@@ -179,7 +201,8 @@ func (s *series) addOutOfOrder(h *headMem, t int64, v float64, st int64) outcome
 		}
 		out = overwritten
 	}
-	a.addOutOfOrder(samplebuf.Sample{T: t, V: v, ST: st})
+
+	s.expand(h).addOutOfOrder(samplebuf.Sample{T: t, V: v, ST: st})
 	h.bytes += 24
 	return out
 }
@@ -237,25 +260,27 @@ func (a *store) inOrder(h *headMem, t int64) (samplebuf.Sample, bool) {
 	return x, true
 }
 
-// tailFull reports whether the tail must be compressed. The first tail of a generation is up to 50% shorter or
-// longer, depending on the series number. Otherwise all tails would reach their maximum size together, and
-// one scrape would compress them all.
-func (s *series) tailFull() bool {
-	if len(s.active.chunks) > 0 {
-		return s.active.tail.Len() == tailCap
+// tailLimit returns the number of samples at which the tail must be compressed. The first tail of a generation is up to
+// 50% shorter or longer, depending on the series number. Otherwise all tails would reach their maximum size together,
+// and one scrape would compress them all.
+func (s *series) tailLimit(hasChunks bool) int {
+	const alike = 128 // consecutive numbers with the same limit
+	if hasChunks {
+		return tailCap
 	}
-	return uint32(s.active.tail.Len()) == tailCap/2+(s.no/onPage+tailCap/2)%tailCap
+	return int(tailCap/2 + (s.no/alike+tailCap/2)%tailCap)
 }
 
-// compressTail moves the samples of the tail into a chunk. next is the value that follows them, or NaN.
-func (s *series) compressTail(h *headMem, next float64) {
-	a := &s.active
+// compressTail empties a tail, and returns chunks with its samples appended. next is the value that follows them, or NaN.
+func (h *headMem) compressTail(tail *samplebuf.Tail, chunks samplebuf.Chunks, next float64) samplebuf.Chunks {
 	h.scratch.Reset()
-	a.tail.Read(&h.scratch)
-	before := cap(a.chunks)
-	a.chunks = a.chunks.Append(&h.enc, &h.buf, &h.scratch, next)
-	h.bytes += int64(cap(a.chunks) - before)
-	a.tail = samplebuf.Tail{}
+	tail.Read(&h.scratch)
+	grown := chunks.Append(&h.enc, &h.buf, &h.scratch, next)
+
+	h.bytes += int64(cap(grown) - cap(chunks))
+	h.tails -= tail.Cap()
+	*tail = samplebuf.Tail{}
+	return grown
 }
 
 // prefetch loads the samples into the CPU cache.
@@ -339,12 +364,18 @@ func (g *generation) part() headPart { return headPart{store: g.store.snapshot()
 
 // appendParts appends what a series has in the head, oldest first.
 func (s *series) appendParts(dst []headPart) []headPart {
-	for g := s.older; g != nil; g = g.next {
+	for g := s.older(); g != nil; g = g.next {
 		dst = append(dst, g.part())
 	}
-	if s.active.any() {
-		hasLast := !s.hidden && s.lastT == s.active.maxT
-		dst = append(dst, headPart{store: s.active.snapshot(), to: math.MaxUint64, last: s.lastV, hasLast: hasLast})
+	if !s.hasActive() {
+		return dst
+	}
+
+	dst = append(dst, headPart{store: s.active(), to: math.MaxUint64, last: s.lastV})
+	p := &dst[len(dst)-1]
+	p.hasLast = !s.hidden && s.lastT == p.maxT
+	if p.outOfOrder != nil || p.more != nil {
+		p.store = p.snapshot()
 	}
 	return dst
 }

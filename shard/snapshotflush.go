@@ -35,7 +35,7 @@ func (h *head) saveFlushedLocked(c *FrozenHead) {
 	}
 	flushed := make(flushedGenerations, 0, len(c.series))
 	for s := range h.mu.byNo.allSeen {
-		for g := s.older; g != nil && g.to <= c.applied; g = g.next {
+		for g := s.older(); g != nil && g.to <= c.applied; g = g.next {
 			flushed = append(flushed, flushedGeneration{s.no, g})
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // Estimates of memory, in bytes. See shard.Memory.
 const (
 	seriesOverhead   = 256 // of a series with a typical number of labels, without their text
-	bareSeriesBytes  = 128
+	bareSeriesBytes  = 96
 	labelUseBytes    = 8  // for each series that has a label
 	shardLabelBytes  = 96 // for each shard that has a label
 	symbolEntryBytes = 24 // for each distinct label, in addition to its text
