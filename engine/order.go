@@ -36,9 +36,7 @@ type order struct {
 	at    []int32 // their indexes in that order, sorted by labels
 	bytes int
 
-	// These are set only for a repeated request.
-	sorted []uint64             // their fingerprints, sorted by labels
-	known  []*shard.KnownSeries // by index of the shard in the part
+	sorted []uint64 // their fingerprints, sorted by labels; set only for a repeated request
 }
 
 // orderKey identifies the requests that select nearly the same series.
@@ -56,17 +54,6 @@ func (p *part) orderKey(req *model.SelectRequest) string {
 	return string(key)
 }
 
-// reuse passes the series that a repeated request selected the last time to its new selections.
-func (p *part) reuse(parts [][]*shard.Selection, k int, req *model.SelectRequest) {
-	known := make([]*shard.KnownSeries, len(parts))
-	if earlier := p.db.orders.get(p.orderKey(req)); earlier != nil {
-		copy(known, earlier.known)
-	}
-	for i, x := range parts {
-		x[k].Reuse(known[i])
-	}
-}
-
 // order returns the indexes of all, the series of request k, sorted by their labels.
 func (p *part) order(parts [][]*shard.Selection, k int, req *model.SelectRequest, all []model.KeyedSeries) []int32 {
 	if len(all) <= fewOrdered {
@@ -75,21 +62,18 @@ func (p *part) order(parts [][]*shard.Selection, k int, req *model.SelectRequest
 	x := &order{key: p.orderKey(req)}
 	for _, sels := range parts {
 		x.hash = sels[k].HashKeys(x.hash)
-		if req.Repeated {
-			x.known = append(x.known, sels[k].Known())
-		}
 	}
+
 	earlier := p.db.orders.get(x.key)
 	switch {
 	case earlier == nil:
 		x.at = model.Order(all)
 	case earlier.hash != x.hash || len(earlier.at) != len(all):
 		x.at = updateOrder(earlier.sorted, all)
-	case !req.Repeated || slices.Equal(earlier.known, x.known):
-		return earlier.at
 	default:
-		x.at = earlier.at
+		return earlier.at
 	}
+
 	if req.Repeated {
 		x.sorted = make([]uint64, len(all))
 		for i, at := range x.at {
@@ -97,9 +81,6 @@ func (p *part) order(parts [][]*shard.Selection, k int, req *model.SelectRequest
 		}
 	}
 	x.bytes = orderBytes + len(x.key) + 4*len(x.at) + 8*len(x.sorted)
-	for _, known := range x.known {
-		x.bytes += 8 + known.Bytes()
-	}
 	p.db.orders.put(x)
 	return x.at
 }

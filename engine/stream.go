@@ -98,11 +98,6 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 			}
 		}
 	}
-	for k, req := range reqs {
-		if req.Repeated && out[k] == nil && matches[k].All > fewOrdered {
-			p.reuse(parts, k, req)
-		}
-	}
 	if err := p.fillSome(ctx, parts, reqs, isLarge(matches), func(k int) bool { return out[k] == nil }); err != nil {
 		return nil, err
 	}

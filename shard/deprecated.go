@@ -34,3 +34,15 @@ func CopyOffer(ctx context.Context, fsys vfs.FS, id int, dir string, data []byte
 func Localize(ctx context.Context, fsys vfs.FS, bucket *block.Bucket, dir string, files []CopiedFile, former func(name string) string, reserve int64) error {
 	return Copier{FS: fsys, Reserve: reserve, Earlier: earlierByName(former)}.Localize(ctx, bucket, dir, files)
 }
+
+// Deprecated: The head records the fingerprint of each series, so a selection needs no list of them.
+type KnownSeries struct{}
+
+// Bytes returns 0.
+func (*KnownSeries) Bytes() int { return 0 }
+
+// Deprecated: Reuse has no effect. Set model.SelectRequest.Repeated instead.
+func (*Selection) Reuse(*KnownSeries) {}
+
+// Deprecated: Known returns nil.
+func (*Selection) Known() *KnownSeries { return nil }

@@ -19,6 +19,10 @@ type numbers struct {
 	bytes  int64       // of the books and pages
 }
 
+// numbering identifies one assignment of series numbers by its address. The head gets a new one when its state is
+// replaced.
+type numbering struct{ _ byte }
+
 // onPage and inBook are the sizes of the number ranges. A full page has 32 KiB of series, which the allocator aligns
 // with cache lines and stores without a header.
 const (

@@ -11,21 +11,20 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// copyHead is Take for eachInOrder. It leaves the keys packed, because they are most of a series' size. It is idempotent.
-// It charges nothing, because it can run before the job that pays for the selection has started.
+// copyHead is Take for eachInOrder. It is idempotent. It charges nothing, because it can run before the job that pays for
+// the selection has started.
 func (sel *Selection) copyHead(ctx context.Context) error {
 	if sel.snapshot == nil {
 		return sel.err
 	}
 	defer sel.EndSnapshot()
-	sel.packed = sel.snapshot.keys
 	sel.found.head, sel.err = sel.matchHead(ctx)
 	sel.narrowSnapshot()
 	if sel.err != nil {
 		return sel.err
 	}
 	for ids := range slices.Chunk(sel.found.head, takeBatch) {
-		series, _ := sel.takeUnnamed(ids)
+		series, _ := sel.copySeries(ids)
 		for i := range series {
 			sel.taken = append(sel.taken, &series[i].selected)
 		}
@@ -161,8 +160,7 @@ func (w *orderedWalk) load(set keyrange.Set) ([]model.KeyedSeries, error) {
 				continue
 			}
 			x := w.tables.head.series[at] // fill modifies its input, and a partner is loaded more than once.
-			key := w.tables.head.keys.Append(nil, x.packed)
-			inHead = append(inHead, &selected{key: string(key), hash: model.Fingerprint(key), heads: slices.Clip(x.heads), sel: w.sel, wanted: x.wanted})
+			inHead = append(inHead, &selected{packed: x.packed, keySize: x.keySize, hash: x.hash, heads: slices.Clip(x.heads), sel: w.sel, wanted: x.wanted})
 		}
 	}
 	return w.sel.fill(w.tables.ctx, inHead, inBlocks.blocks)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -19,7 +20,7 @@ func (x *selected) Labels() labels.Labels {
 	if ls := x.labels.Load(); ls != nil {
 		return *ls
 	}
-	ls := model.LabelsOf(x.unpackedKey())
+	ls := x.KeyCursor().Labels()
 	x.labels.Store(&ls)
 	return ls
 }
@@ -30,13 +31,30 @@ func (x *selected) Key() []byte { return model.KeyBytes(x.unpackedKey()) }
 // Fingerprint implements model.FingerprintedSeries.
 func (x *selected) Fingerprint() uint64 { return x.hash }
 
-// unpackedKey returns the key. It does not keep one that it unpacks, so that it is safe for concurrent use.
+// KeyCursor implements model.CursorSeries.
+func (x *selected) KeyCursor() model.KeyCursor {
+	if !x.isPacked() {
+		return model.NewKeyCursor(model.KeyBytes(x.key))
+	}
+	return x.sel.packed.Cursor(x.packed)
+}
+
+// isPacked reports whether the series has label numbers instead of a key.
+func (x *selected) isPacked() bool { return x.keySize > 0 }
+
+// unpackedKey returns the key, and builds it on the first call if necessary. It is safe for concurrent use.
 func (x *selected) unpackedKey() string {
-	if x.key != "" || x.keySize == 0 {
+	if !x.isPacked() {
 		return x.key
 	}
-	keys := x.sel.packed.Unpacker(1)
-	return keys.Key(x.packed)
+
+	start := x.unpacked.Load()
+	if start == nil {
+		key := x.sel.packed.Append(make([]byte, 0, x.keySize), x.packed)
+		start = &key[0]
+		x.unpacked.Store(start)
+	}
+	return unsafe.String(start, x.keySize)
 }
 
 // visibility returns the retention and the deletes that apply to the series.

@@ -37,18 +37,19 @@ type querier struct {
 // selected is one series of a selection: where its samples lie, oldest in the log
 // first. It implements model.KeyedSeries.
 type selected struct {
-	key     string                        // empty if it has not been unpacked; see KnownSeries
-	hash    uint64                        // model.Fingerprint of the key
-	labels  atomic.Pointer[labels.Labels] // once somebody has asked for them
-	blocks  []blockPart
-	heads   []headPart
-	sel     *Selection
-	group   *pairGroup // set if gatherDeduped must read it; see groupPairs
-	planner *planner   // nil if no block of the selection is tiered
+	key      string                        // empty if the series has a packed key
+	unpacked atomic.Pointer[byte]          // the start of that key, once it has been requested
+	labels   atomic.Pointer[labels.Labels] // once they have been requested
+	planner  *planner                      // nil if no block of the selection is tiered
+	blocks   []blockPart
+	heads    []headPart
+	sel      *Selection
+	group    *pairGroup // set if gatherDeduped must read it; see groupPairs
+
+	hash uint64 // model.Fingerprint of the key
 
 	// These are set for a series that was copied from the head.
-	no      uint32
-	packed  serieskeys.Ref
+	packed  serieskeys.Ref // in sel.packed
 	keySize uint32
 
 	wanted      bool // it matches, and has something in the selection's range
@@ -95,8 +96,9 @@ type Selection struct {
 	implicitRead   *budget.Read      // see chargeTo; may be nil
 	pieceBytes     int64             // the part of memory that is for the latest piece
 	snapshotLimit  *SnapshotLimit    // may be nil
-	repeat         *repetition       // nil unless Reuse was called
-	packed         serieskeys.Packed // set with repeat
+	packed         serieskeys.Packed // the keys of the head's series
+	repeated       bool              // see model.SelectRequest.Repeated
+	batches        []*headBatch      // to be recycled
 	limited        bool              // see model.SelectRequest.Limited
 	writtenAfter   uint64            // if not 0, blocks that have no later log entry are skipped
 }
@@ -308,7 +310,9 @@ func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foun
 	if len(blocks)+min(len(taken), 1) > 1 || sel.renumbered {
 		f.slots = make([]int32, 8)
 	}
-	f.addHead(taken)
+	if len(taken) > 0 {
+		f.addHead(taken)
+	}
 	for _, in := range blocks {
 		if err := sel.readIndex(ctx, in.b, func() error { return f.addBlock(ctx, in.b, in.ords) }); err != nil {
 			return nil, err
@@ -345,6 +349,8 @@ func (q *querier) fixLocked(req *model.SelectRequest, samples bool) *Selection {
 	sel := &Selection{q: q, minT: max(req.MinT, h.mu.cut), maxT: req.MaxT, matchers: req.Matchers, most: req.MaxSeries, limited: req.Limited(),
 		samples: samples, applied: h.mu.applied, partition: h.partition.Load(), keeps: h.mu.keeps, v: q.blocks.live.acquire(),
 		renumbered: h.mu.byNo.held > h.mu.byNo.live, snapshot: h.snapshotLocked()}
+	sel.packed = sel.snapshot.keys
+	sel.repeated = req.Repeated
 	if sel.lo, sel.hi = sel.minT, sel.maxT; samples {
 		sel.widenForDedup(h.mu.dedups, h.mu.cut)
 	}
@@ -417,6 +423,11 @@ func (f *filling) want(x *selected) {
 
 // addHead adds the series that were copied from the head.
 func (f *filling) addHead(taken []*selected) {
+	if f.slots == nil && !f.sel.hidesSeries() { // There is nothing to merge or hide, which saves a pass over their memory.
+		f.all = taken
+		return
+	}
+
 	f.reserve(len(taken))
 	for _, x := range taken {
 		wanted := x.wanted && (!f.sel.hidesSeries() || !f.sel.mayHide(x.Key()) || f.anyLeft(x))
@@ -514,7 +525,7 @@ func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (out []
 			return err
 		}
 		r.memory.ReleaseTo(0)
-		if err := result.Add(keyBytes(x.key) + blobsBytes(r.ex)); err != nil {
+		if err := result.Add(keySizeBytes(len(x.Key())) + blobsBytes(r.ex)); err != nil {
 			return err
 		}
 		se := model.SeriesExemplars{Labels: x.Labels(), Exemplars: make([]model.Exemplar, 0, len(r.ex))}

@@ -19,15 +19,14 @@ import (
 // only while a batch of series is copied, or while all matches are saved because of a flush.
 type headSnapshot struct {
 	// The head's series at that instant. Those numbered from end were added later.
-	byNo      numbers
-	numbering *numbering
-	keys      serieskeys.Packed
-	postings  *index.Mem // nil once it has been searched
-	end       uint32
-	span      model.TimeRange        // of their samples
-	wanted    []uint32               // numbers of the matching series that have not been copied yet
-	saved     map[uint32]savedSeries // series that have changed, by number
-	flushed   []flushedGenerations   // oldest first; nil once the index has been searched
+	byNo     numbers
+	keys     serieskeys.Packed
+	postings *index.Mem // nil once it has been searched
+	end      uint32
+	span     model.TimeRange        // of their samples
+	wanted   []uint32               // numbers of the matching series that have not been copied yet
+	saved    map[uint32]savedSeries // series that have changed, by number
+	flushed  []flushedGenerations   // oldest first; nil once the index has been searched
 	// limit, if set, restricts saved to what the read is charged for. A further change of a wanted
 	// series sets overflowed, after which the snapshot is invalid.
 	limit      *SnapshotLimit
@@ -49,7 +48,7 @@ type headSnapshots struct {
 
 // snapshotLocked opens a snapshot.
 func (h *head) snapshotLocked() *headSnapshot {
-	l := &headSnapshot{byNo: h.mu.byNo, numbering: h.mu.numbering, keys: h.mu.keys.Packed, postings: h.mu.postings, end: h.mu.nextNo, span: h.spanLocked()}
+	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.Packed, postings: h.mu.postings, end: h.mu.nextNo, span: h.spanLocked()}
 	h.snapshots.Lock()
 	defer h.snapshots.Unlock()
 	h.snapshots.all = append(h.snapshots.all, l)
@@ -220,15 +219,14 @@ func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, erro
 	taken := make([]*selected, 0, len(ids))
 	numbered := 0 // series that still have a number, and are therefore distinct
 	batch := takeBatch
-	if sel.repeat != nil {
+	if sel.recycles() {
 		batch = pooledBatch
 	}
 	for some := range slices.Chunk(ids, batch) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		series, n := sel.takeUnnamed(some)
-		sel.identify(series)
+		series, n := sel.copySeries(some)
 		unused := len(some) - len(series) // the first series retains them
 		for i := range series {
 			x := &series[i].selected
@@ -244,29 +242,7 @@ func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, erro
 			return nil, err
 		}
 	}
-	sel.repeat.record(taken)
 	return taken, nil
-}
-
-// identify sets the fingerprints of series. It unpacks the keys of those that are not known.
-func (sel *Selection) identify(series []headSeries) {
-	unknown := 0
-	for i := range series {
-		if known, found := sel.repeat.find(series[i].no); found {
-			series[i].hash = known.fingerprint
-			series[i].keySize = known.keySize
-		} else {
-			unknown++
-		}
-	}
-	keys := sel.snapshot.keys.Unpacker(unknown)
-	for i := range series {
-		if x := &series[i]; x.keySize == 0 {
-			x.key = keys.Key(x.packed)
-			x.keySize = uint32(len(x.key))
-			x.hash = model.Fingerprint(model.KeyBytes(x.key))
-		}
-	}
 }
 
 // headSeries is a series together with the memory for its first generation, which saves a cache miss.
@@ -275,9 +251,9 @@ type headSeries struct {
 	part [1]headPart
 }
 
-// takeUnnamed copies series with their packed keys, because unpacking them would block writes for too
-// long. numbered counts the series that still have their number.
-func (sel *Selection) takeUnnamed(ids []uint32) (_ []headSeries, numbered int) {
+// copySeries copies the series that have samples in the selection's range. Their keys stay packed. numbered counts the
+// series that still have their number.
+func (sel *Selection) copySeries(ids []uint32) (_ []headSeries, numbered int) {
 	room, copied := sel.newHeadSeries(len(ids)), 0
 	h, l := sel.q.head, sel.snapshot
 	h.mu.RLock()
@@ -286,13 +262,17 @@ func (sel *Selection) takeUnnamed(ids []uint32) (_ []headSeries, numbered int) {
 		x := &room[copied]
 		parts, key := l.partsLocked(x.part[:0], id)
 		n := 0
-		for _, p := range parts {
-			if lo, hi := sel.keeps.span(p.to, sel.lo, sel.hi); p.maxT >= lo && p.minT <= hi {
-				minT, maxT := sel.keeps.span(p.to, sel.minT, sel.maxT)
-				x.wanted = x.wanted || p.maxT >= minT && p.minT <= maxT
-				parts[n] = p
-				n++
+		for i := range parts {
+			p := &parts[i]
+			if lo, hi := sel.keeps.span(p.to, sel.lo, sel.hi); p.maxT < lo || p.minT > hi {
+				continue
 			}
+			minT, maxT := sel.keeps.span(p.to, sel.minT, sel.maxT)
+			x.wanted = x.wanted || p.maxT >= minT && p.minT <= maxT
+			if n != i {
+				parts[n] = *p
+			}
+			n++
 		}
 		if n == 0 {
 			continue
@@ -303,9 +283,11 @@ func (sel *Selection) takeUnnamed(ids []uint32) (_ []headSeries, numbered int) {
 		if sel.samples || sel.hidesSeries() {
 			x.heads = parts[:n]
 		}
+		hash, keySize := sel.packed.Summary(key)
 		x.sel = sel
-		x.no = id
 		x.packed = key
+		x.hash = hash
+		x.keySize = uint32(keySize)
 		copied++
 	}
 	if sel.pieces == nil { // a piece may be taken again

@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"cmp"
 	"context"
 	"runtime"
 	"sync/atomic"
@@ -65,14 +64,26 @@ func (r *reading) locate(s *series, at when, width int64) {
 	w.locate(at.part(w.from, s.to()), width)
 }
 
-// compute evaluates the first series of all in parallel, until the batch is full, and returns their number.
-// read loads the samples of a series and locates its windows, and finished is called when its values are
-// complete. They are valid until the next call.
-//
-// Each worker takes whole series. If there are few series and divisible is set, it also divides their steps
-// among the remaining CPU cores.
-func (t *team) compute(ctx context.Context, divisible bool, all []series,
-	read func(r *reading, i int) error, finished func(*reading, *series)) (n int, err error) {
+// batchInput is how a team obtains the samples of the series in a batch.
+type batchInput struct {
+	// read loads the samples of series i and locates its windows.
+	read func(r *reading, i int) error
+	// finished, if set, is called when the values of a series are complete.
+	finished func(*reading, *series)
+	// prefetch, if set, is called before a worker reads the series in [from, to).
+	prefetch func(r *reading, from, to int)
+	// stride is the maximum number of consecutive series that a worker takes at a time. It is at least 1.
+	stride int
+	// divisible allows dividing the steps of a series among the CPU cores for which there is no series.
+	divisible bool
+}
+
+// tasksPerWorker is the number of tasks that each worker should get, so that all finish at about the same time.
+const tasksPerWorker = 4
+
+// compute evaluates the first series of all in parallel, until the batch is full, and returns their number. Their
+// values are valid until the next call.
+func (t *team) compute(ctx context.Context, all []series, in batchInput) (n int, err error) {
 	t.beginBatch()
 	if err := t.ev.chargeNotes(); err != nil { // those of the previous batch
 		return 0, err
@@ -84,32 +95,59 @@ func (t *team) compute(ctx context.Context, divisible bool, all []series,
 	var total atomic.Int64
 
 	maxParts := 1
-	if divisible {
+	if in.divisible {
 		maxParts = len(t.readings) / len(all)
 	}
-	return runTasks(ctx, t.workers, len(all), func(w *budget.Worker, i int) error {
-		r, s := t.readingOf(ctx, w), &all[i]
-		if err := cmp.Or(read(r, i), r.charge()); err != nil {
-			return err
-		}
-		if s.to() > r.win.from {
-			if err := t.runKernel(ctx, r, s.vals[r.win.from-s.from:], maxParts); err != nil {
-				return err
-			}
-			finished(r, s)
+	stride := max(1, min(in.stride, len(all)/(tasksPerWorker*len(t.readings))))
+
+	tasks, err := runTasks(ctx, t.workers, (len(all)+stride-1)/stride, func(w *budget.Worker, task int) error {
+		r := t.readingOf(ctx, w)
+		from := task * stride
+		to := min(from+stride, len(all))
+		if in.prefetch != nil && to-from > 1 {
+			in.prefetch(r, from, to)
 		}
 
-		t.ev.yield(r, seriesWork+len(s.vals)+len(r.win.t)+int(r.cols.Bytes))
-		points := len(s.vals)
-		if s.hists != nil {
-			points *= histogramPoints
+		before := r.load
+		for i := from; i < to; i++ {
+			if err := t.computeSeries(ctx, r, &in, i, &all[i], maxParts); err != nil {
+				return err
+			}
 		}
-		r.load += points
-		if total.Add(int64(points)) >= maxTotal || r.load >= maxPerWorker {
+
+		if total.Add(int64(r.load-before)) >= maxTotal || r.load >= maxPerWorker {
 			t.workers.Stop()
 		}
 		return nil
 	})
+	return min(tasks*stride, len(all)), err
+}
+
+// computeSeries evaluates s, which is series i of the batch, and adds it to the load of r.
+func (t *team) computeSeries(ctx context.Context, r *reading, in *batchInput, i int, s *series, maxParts int) error {
+	if err := in.read(r, i); err != nil {
+		return err
+	}
+	if err := r.charge(); err != nil {
+		return err
+	}
+
+	if s.to() > r.win.from {
+		if err := t.runKernel(ctx, r, s.vals[r.win.from-s.from:], maxParts); err != nil {
+			return err
+		}
+		if in.finished != nil {
+			in.finished(r, s)
+		}
+	}
+	t.ev.yield(r, seriesWork+len(s.vals)+len(r.win.t)+int(r.cols.Bytes))
+
+	points := len(s.vals)
+	if s.hists != nil {
+		points *= histogramPoints
+	}
+	r.load += points
+	return nil
 }
 
 // runKernel computes the windows of r. If they are enough work, it divides them into up to maxParts concurrent parts.

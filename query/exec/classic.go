@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
 
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -150,7 +149,7 @@ func (d *distribution) addBuckets(ctx context.Context, batch []series) error {
 }
 
 func (d *distribution) addBucket(ctx context.Context, s *series) error {
-	le := model.KeyValue(s.encoded(), labels.BucketLabel)
+	le := s.labelValue(labels.BucketLabel)
 	upper, err := strconv.ParseFloat(string(le), 64)
 	if err != nil || math.IsNaN(upper) {
 		return d.ev.addNote(&d.badBounds, annotations.NewBadBucketLabelWarning("", string(le), d.input().PositionRange()))
@@ -178,19 +177,21 @@ func (d *distribution) addBucket(ctx context.Context, s *series) error {
 
 // startsPrefix reports whether s differs from the previous bucket in a label that sorts before le.
 func (d *distribution) startsPrefix(s *series) bool {
-	d.buf = allLabels().key(d.buf[:0], s)
-	end := 0
-	for end < len(d.buf) {
-		name, size := firstLabel(d.buf[end:])
-		if string(name) >= labels.BucketLabel {
+	d.buf = d.buf[:0]
+	for cursor := s.cursor(); ; {
+		label := cursor.Next()
+		if label == "" || !sortsBefore(nameOf(label), labels.BucketLabel) {
 			break
 		}
-		end += size
+		if !s.drops(nameOf(label)) {
+			d.buf = append(d.buf, label...)
+		}
 	}
-	if bytes.Equal(d.buf[:end], d.prefix) {
+
+	if bytes.Equal(d.buf, d.prefix) {
 		return false
 	}
-	d.prefix = append(d.prefix[:0], d.buf[:end]...)
+	d.prefix = append(d.prefix[:0], d.buf...)
 	return true
 }
 

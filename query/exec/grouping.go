@@ -2,9 +2,9 @@ package exec
 
 import (
 	"slices"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/promql/parser"
-	"github.com/prometheus/prometheus/schema"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -81,53 +81,66 @@ func (by grouping) key(dst []byte, s *series) []byte {
 	if by.selectsNone() {
 		return dst
 	}
+
 	names := by.names
-	for key := s.encoded(); len(key) > 0 && (by.without || len(names) > 0); {
-		name, size := firstLabel(key)
+	for cursor := s.cursor(); by.without || len(names) > 0; {
+		label := cursor.Next()
+		if label == "" {
+			break
+		}
+
+		name := nameOf(label)
 		for len(names) > 0 && sortsBefore(names[0], name) {
 			names = names[1:]
 		}
-		named := len(names) > 0 && names[0] == string(name)
+		named := len(names) > 0 && names[0] == name
 		if named {
 			names = names[1:]
 		}
-		if named != by.without && !(s.nameless && schema.IsMetadataLabel(string(name))) {
-			dst = append(dst, key[:size]...)
+
+		if named != by.without && !s.drops(name) {
+			dst = append(dst, label...)
 		}
-		key = key[size:]
 	}
 	return dst
 }
 
 // sortsBefore is a < b. The first byte usually decides, which avoids a call.
-func sortsBefore(a string, b []byte) bool {
+func sortsBefore(a, b string) bool {
 	if len(a) > 0 && len(b) > 0 && a[0] != b[0] {
 		return a[0] < b[0]
 	}
-	return a < string(b)
+	return a < b
 }
 
-// firstLabel returns the name and the encoded size of the first label of a canonical key. Unlike
-// model.NextKeyLabel, it does not validate short labels.
-func firstLabel(key []byte) (name []byte, size int) {
-	if key[1] < 0x80 {
-		return key[4 : 4+key[3]], 2 + int(key[1])
+// nameOf returns the name of a label that is encoded as in a canonical key. Unlike model.NextKeyLabel, it does not
+// validate short labels.
+func nameOf(label string) string {
+	if label[1] < 0x80 {
+		return label[4 : 4+label[3]]
 	}
-	name, _, rest, _ := model.NextKeyLabel(key)
-	return name, len(key) - len(rest)
+	return nameOfLong(label)
+}
+
+func nameOfLong(label string) string {
+	name, _, _, _ := model.NextKeyLabel(model.KeyBytes(label))
+	return unsafe.String(unsafe.SliceData(name), len(name))
 }
 
 // mergeKeys appends the labels of two canonical keys that have no name in common.
 func mergeKeys(dst, a, b []byte) []byte {
-	for len(a) > 0 && len(b) > 0 {
-		nameA, sizeA := firstLabel(a)
-		if nameB, sizeB := firstLabel(b); string(nameB) < string(nameA) {
-			dst, b = append(dst, b[:sizeB]...), b[sizeB:]
+	cursorA, cursorB := model.NewKeyCursor(a), model.NewKeyCursor(b)
+	labelA, labelB := cursorA.Next(), cursorB.Next()
+	for labelA != "" || labelB != "" {
+		if labelA == "" || labelB != "" && sortsBefore(nameOf(labelB), nameOf(labelA)) {
+			dst = append(dst, labelB...)
+			labelB = cursorB.Next()
 		} else {
-			dst, a = append(dst, a[:sizeA]...), a[sizeA:]
+			dst = append(dst, labelA...)
+			labelA = cursorA.Next()
 		}
 	}
-	return append(append(dst, a...), b...)
+	return dst
 }
 
 // groups numbers the groups of series in the order in which they first appear.

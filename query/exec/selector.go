@@ -141,7 +141,7 @@ func (x inside) with(e *parser.SubqueryExpr) inside {
 // request is what to look up for a selector within subqueries, each of whose steps looks at width.
 func (ev *evaluation) request(vs *parser.VectorSelector, in inside, width int64) *model.SelectRequest {
 	minT, maxT := in.times(ev.q.Stmt, vs, width)
-	return &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: slices.Clone(vs.LabelMatchers), MaxSeries: ev.q.MaxSeries, Repeated: ev.q.Prepared != nil}
+	return &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: slices.Clone(vs.LabelMatchers), MaxSeries: ev.q.MaxSeries, Repeated: true}
 }
 
 // times returns what time Prometheus' engine selects for a selector: some more than is looked at,
@@ -207,7 +207,7 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 			s.out = s.ev.pools.series.get(1 << bits.Len(uint(size-1)))
 		}
 		s.out = s.out[:size]
-		n, err := s.team.compute(ctx, !s.long(), s.out, s.read, s.count)
+		n, err := s.team.compute(ctx, s.out, batchInput{read: s.read, finished: s.count, prefetch: s.prefetch, stride: s.stride(), divisible: !s.long()})
 		s.ev.endBatch(s.team, &s.held)
 		if s.report(); err != nil {
 			return nil, err
@@ -236,11 +236,35 @@ func (s *selector) deliver(ctx context.Context, batch []series) (_ []series, fai
 	return batch, failed
 }
 
+// smallWork is the work, in samples, that takes about as long as waking another thread.
+const smallWork = 8192
+
+// seriesCost estimates the work for one series, in samples.
+func (s *selector) seriesCost() int64 {
+	const interval, perSeries = 30_000, 100 // an assumed scrape interval, and the fixed work
+	samples := (s.when.last() - s.when.first + s.width) / interval
+	windows := int64(s.when.n) * (1 + s.width/interval/64)
+	return perSeries + samples + windows
+}
+
 // small reports whether waking another thread would probably take longer than the work that it could do.
 func (s *selector) small() bool {
-	const interval, perSeries, limit = 30_000, 100, 8192 // an assumed scrape interval; costs in samples
-	samples := (s.when.last()-s.when.first+s.width)/interval + int64(s.when.n)*(1+s.width/interval/64)
-	return !s.sel.more() && samples+perSeries < limit/int64(len(s.sel.list))
+	return !s.sel.more() && s.seriesCost() < smallWork/int64(len(s.sel.list))
+}
+
+// maxStride is a number of series whose cache misses the CPU can overlap.
+const maxStride = 16
+
+// stride returns the number of series that a worker takes at a time. Cheap series would otherwise spend most of their
+// time waiting for memory, and for the counters that the workers share.
+func (s *selector) stride() int { return int(max(1, min(maxStride, smallWork/s.seriesCost()))) }
+
+// prefetch prepares the CPU cache for reading the series of the batch in [from, to).
+func (s *selector) prefetch(r *reading, from, to int) {
+	list := s.sel.list[from:to]
+	if stored, ok := list[0].(model.Prefetcher); ok {
+		stored.Prefetch(list, &r.windows)
+	}
 }
 
 // begin sets up the workers.

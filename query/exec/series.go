@@ -97,6 +97,32 @@ func (s *series) encoded() []byte {
 	return s.key
 }
 
+// cursor returns a cursor for the labels. Like encoded, it can include the metric name although s.nameless is set. It does
+// not build the key of a stored series.
+func (s *series) cursor() model.KeyCursor {
+	if s.key == nil && !s.set {
+		if stored, ok := s.src.(model.CursorSeries); ok {
+			return stored.KeyCursor()
+		}
+	}
+	return model.NewKeyCursor(s.encoded())
+}
+
+// labelValue returns the value of a label, or nil if there is none. The result must not be modified.
+func (s *series) labelValue(name string) []byte {
+	cursor := s.cursor()
+	for {
+		label := cursor.Next()
+		if label == "" || sortsBefore(name, nameOf(label)) {
+			return nil
+		}
+		if nameOf(label) == name {
+			_, value, _, _ := model.NextKeyLabel(model.KeyBytes(label))
+			return value
+		}
+	}
+}
+
 // keyOf returns the labels as a canonical key.
 func keyOf(s labelSource) []byte {
 	if k, ok := s.(interface{ Key() []byte }); ok {
@@ -130,13 +156,16 @@ func (s *series) relabel(ls labels.Labels) {
 // dropName drops the metric name and the other reserved labels.
 func (s *series) dropName() { s.nameless = true }
 
+// drops reports whether a label in the key or the cursor of the series is not one of its labels.
+func (s *series) drops(name string) bool { return s.nameless && schema.IsMetadataLabel(name) }
+
 // metric returns the metric name, or "" if there is none. last is the name of the previous series,
 // which is returned without a copy if it is the same.
 func (s *series) metric(last string) string {
 	if s.nameless {
 		return ""
 	}
-	if name := model.KeyValue(s.encoded(), commonmodel.MetricNameLabel); string(name) != last {
+	if name := s.labelValue(commonmodel.MetricNameLabel); string(name) != last {
 		return string(name)
 	}
 	return last
@@ -147,17 +176,7 @@ func (s *series) typed() bool {
 	if s.nameless {
 		return false
 	}
-	for key := s.encoded(); len(key) > 0; {
-		name, size := firstLabel(key)
-		if len(name) > 0 && name[0] > '_' { // the labels are sorted
-			return false
-		}
-		if string(name) == "__type__" || string(name) == "__unit__" {
-			return true
-		}
-		key = key[size:]
-	}
-	return false
+	return s.labelValue(commonmodel.MetricTypeLabel) != nil || s.labelValue(commonmodel.MetricUnitLabel) != nil
 }
 
 // to returns the index of the first step after the span.

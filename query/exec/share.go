@@ -87,7 +87,7 @@ func (x *selector) receive(ctx context.Context, batch []series) (bool, error) {
 			return true, nil
 		}
 		// A matcher on the replica label turns off HA deduplication, so the samples can differ.
-		lacksLabel := slices.ContainsFunc(x.extra, func(m *labels.Matcher) bool { return !model.KeyHas(batch[0].encoded(), m.Name) })
+		lacksLabel := slices.ContainsFunc(x.extra, func(m *labels.Matcher) bool { return batch[0].labelValue(m.Name) == nil })
 		if lacksLabel || !x.copies.add(x.ev, &batch[0]) {
 			break
 		}

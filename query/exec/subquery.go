@@ -85,7 +85,7 @@ func (q *subquery) next(ctx context.Context) (_ []series, err error) {
 			q.team = q.ev.newTeam(q.ev.workers, q.inner.n+q.when.n, q.kernel, nil)
 		}
 		read := func(r *reading, i int) error { return q.read(ctx, r, &q.rest[i]) }
-		n, err := q.team.compute(ctx, true, q.rest, read, func(*reading, *series) {})
+		n, err := q.team.compute(ctx, q.rest, batchInput{read: read, stride: 1, divisible: true})
 		q.ev.endBatch(q.team, &q.held)
 		if err != nil {
 			return nil, err

@@ -254,29 +254,11 @@ func looseField(b []byte, tag byte) (field, rest []byte, ok bool) {
 func KeyLabels(key []byte) labels.Labels { return LabelsOf(string(key)) }
 
 // LabelsOf is like KeyLabels, but the labels may retain the key's memory.
-func LabelsOf(key string) labels.Labels {
-	return keyLabels(key, len(key) > maxLabelText) // what is cut short may have another place
-}
+func LabelsOf(key string) labels.Labels { return NewKeyCursor(KeyBytes(key)).Labels() }
 
 // UnsortedKeyLabels is like KeyLabels, for a key whose labels are in any order, such as an
 // exemplar's.
-func UnsortedKeyLabels(key []byte) labels.Labels { return keyLabels(string(key), true) }
-
-func keyLabels(key string, anyOrder bool) labels.Labels {
-	b := labels.NewScratchBuilder(8)
-	for rest := KeyBytes(key); len(rest) > 0; {
-		name, value, next, ok := NextKeyLabel(rest)
-		if !ok {
-			break
-		}
-		b.Add(labelText(name), labelText(value))
-		rest = next
-	}
-	if anyOrder {
-		b.Sort()
-	}
-	return b.Labels()
-}
+func UnsortedKeyLabels(key []byte) labels.Labels { return NewKeyCursor(bytes.Clone(key)).decode(true) }
 
 // KeyBytes converts a key to a byte slice without copying. The result must not be modified.
 func KeyBytes(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }

@@ -63,9 +63,8 @@ type SelectRequest struct {
 	// Narrowed lists the labels whose matchers the query engine has added to omit series that cannot
 	// affect its result. They do not count for Names.
 	Narrowed []string
-	// Repeated reports that similar requests recur, and that the caller identifies series with Fingerprint
-	// instead of their keys. StreamReader.SelectStreams may then decode a key only when it is requested, and
-	// reuse the memory of the series once the stream is closed.
+	// Repeated reports that similar requests are likely to recur, and that the caller uses no method of the
+	// series after it has closed the selection. The storage may then reuse their memory and their order.
 	Repeated bool
 	// Merged reports that the caller holds a piece of this stream together with pieces of all other shards. A
 	// StreamReader of only some shards then makes its pieces proportionally smaller.
@@ -123,6 +122,13 @@ type Series interface {
 	Read(dst *Columns) error
 }
 
+// Prefetcher is a Series that can prepare the CPU cache for reading several series in a row.
+type Prefetcher interface {
+	// Prefetch loads the memory that reading the windows of the series will touch first. It ignores series
+	// of other types, does no I/O, and has no other effect.
+	Prefetch(list []Series, w *Windows)
+}
+
 // Columns holds samples of one series: floats and histograms, each in order of
 // time. No timestamp is in both.
 type Columns struct {
@@ -167,8 +173,19 @@ func (c *Columns) Reset() {
 	if c.Histograms != nil {
 		c.Histograms.Clear()
 	}
-	*c = Columns{T: c.T[:0], V: c.V[:0], ST: c.ST[:0], Hist: c.Hist[:0], N: c.N[:0], Context: c.Context, Drain: c.Drain,
-		Fill: c.Fill, Estimates: c.Estimates[:0], Histograms: c.Histograms}
+
+	// This runs for every series of a query, and assigning the whole struct would take ten times as long.
+	c.T = c.T[:0]
+	c.V = c.V[:0]
+	c.ST = c.ST[:0]
+	c.N = c.N[:0]
+	c.Hist = c.Hist[:0]
+	c.Estimates = c.Estimates[:0]
+	c.NoStaleMarkers = false
+	c.Bytes = 0
+	c.Summarized = 0
+	c.RolledUp = 0
+	c.Drained = 0
 }
 
 // Floats returns the number of float samples that the entries of T represent, from an index on.

@@ -2,9 +2,8 @@ package model
 
 import "context"
 
-// KeyedSeries is a Series that also exposes its labels in their stored form. Key is free unless
-// SelectRequest.Repeated is set, whereas Labels may decode the labels on each call. Both may be called
-// concurrently until the selection is closed.
+// KeyedSeries is a Series that also exposes its labels in their stored form. Key is cheaper than Labels,
+// which may decode the labels on each call. Both may be called concurrently until the selection is closed.
 type KeyedSeries interface {
 	Series
 	// Key returns the canonical key of the labels (see AppendKey). The storage owns it: it must not

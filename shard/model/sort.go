@@ -3,18 +3,21 @@ package model
 import (
 	"cmp"
 	"encoding/binary"
+	"hash/maphash"
+	"math/bits"
 	"slices"
 )
 
-// fewSeries are sorted by their keys alone.
-const fewSeries = 16
+// fewSeries is the number of series up to which comparing them is faster than numbering their labels.
+const fewSeries = 8
 
 // SortSeries sorts series by their labels.
 func SortSeries(list []KeyedSeries) {
 	if len(list) <= fewSeries {
-		slices.SortFunc(list, func(a, b KeyedSeries) int { return CompareKeys(a.Key(), b.Key()) })
+		slices.SortFunc(list, func(a, b KeyedSeries) int { return compareCursors(KeyCursorOf(a), KeyCursorOf(b)) })
 		return
 	}
+
 	unsorted := slices.Clone(list)
 	for i, at := range Order(list) {
 		list[i] = unsorted[at]
@@ -23,80 +26,181 @@ func SortSeries(list []KeyedSeries) {
 
 // Order returns the indexes of series, sorted by their labels.
 func Order(list []KeyedSeries) []int32 {
-	keys, order := make(keyList, len(list)), make([]sortedKey, len(list))
-	for i, s := range list {
-		keys[i], order[i].index = s.Key(), int32(i)
+	order := make([]int32, len(list))
+	if len(list) < 2 {
+		return order
 	}
-	keys.sort(order, 0)
-	indexes := make([]int32, len(list))
-	for i := range order {
-		indexes[i] = order[i].index
+
+	s := seriesSorter{cursors: make([]KeyCursor, len(list))}
+	for i, x := range list {
+		order[i] = int32(i)
+		s.cursors[i] = KeyCursorOf(x)
 	}
-	return indexes
+	s.sort(order)
+	return order
 }
 
-type keyList [][]byte
+// seriesSorter is a radix sort whose digits are labels. It numbers the distinct first labels of the series, sorts only those
+// as text, and distributes the series by their numbers. It then repeats this with the next label in each group. Many series
+// share most of their labels, so few strings are compared, and the labels after the distinguishing one are never read.
+type seriesSorter struct {
+	cursors []KeyCursor // by index of the series
 
-// sortedKey refers to an element of a keyList. Keys with different digits are in the order of these.
-type sortedKey struct {
+	// The following are scratch memory for one distribution.
+	numbers  []int32  // of the label of each series
+	moved    []int32  // the series in their new order
+	distinct []string // by number
+	counts   []int32  // by number
+	slots    []int32  // a hash table of numbers, plus 1
+	sorted   []sortedLabel
+
+	// sizes is a stack with the sizes of the groups that have yet to be sorted.
+	sizes []int32
+}
+
+// sortedLabel refers to a distinct label. Labels with different digits are in the order of these.
+type sortedLabel struct {
 	digits uint64
-	index  int32
+	number int32
 }
 
-// sort sorts keys whose first at bytes are the same labels. It finds the first name or value in which
-// they differ, sorts them by 8 bytes of that, and repeats this for each group that is still equal. So
-// it reads a key only a few times, and never its common parts again.
-func (l keyList) sort(all []sortedKey, at int) {
-	if len(all) > fewSeries {
-		at = l.setDigits(all, at)
-		slices.SortFunc(all, func(a, b sortedKey) int { return cmp.Compare(a.digits, b.digits) })
-	}
-	if len(all) <= fewSeries || all[0].digits == all[len(all)-1].digits {
-		slices.SortFunc(all, func(a, b sortedKey) int { return CompareKeys(l[a.index][at:], l[b.index][at:]) })
+// sort sorts series whose labels before their cursors are equal.
+func (s *seriesSorter) sort(order []int32) {
+	if len(order) <= fewSeries {
+		slices.SortFunc(order, func(a, b int32) int { return compareCursors(s.cursors[a], s.cursors[b]) })
 		return
 	}
-	for len(all) > 0 {
-		n := 1
-		for n < len(all) && all[n].digits == all[0].digits {
-			n++
+
+	s.numberLabels(order)
+	for len(s.distinct) == 1 {
+		if s.distinct[0] == "" { // The keys are equal.
+			return
 		}
-		if n > 1 {
-			l.sort(all[:n], at)
+		s.numberLabels(order)
+	}
+
+	bottom := len(s.sizes)
+	s.sortLabels()
+	s.distribute(order)
+
+	for i, top := bottom, len(s.sizes); i < top; i++ {
+		size := s.sizes[i]
+		if size > 1 {
+			s.sort(order[:size])
 		}
-		all = all[n:]
+		order = order[size:]
+	}
+	s.sizes = s.sizes[:bottom]
+}
+
+// numberLabels reads the next label of each series, and sets numbers, distinct and counts.
+func (s *seriesSorter) numberLabels(order []int32) {
+	s.numbers = slices.Grow(s.numbers[:0], len(order))[:len(order)]
+	s.distinct = s.distinct[:0]
+	s.counts = s.counts[:0]
+	s.slots = s.slots[:0]
+
+	var number int32
+	for i, at := range order {
+		label := s.cursors[at].Next()
+		if i == 0 || label != s.distinct[number] {
+			number = s.numberOf(label)
+		}
+		s.numbers[i] = number
+		s.counts[number]++
 	}
 }
 
-// setDigits sets the digits of the keys, and returns the offset of the first label in which they differ.
-func (l keyList) setDigits(all []sortedKey, at int) int {
-	first := l[all[0].index]
-	shared := first[at:]
-	for _, k := range all[1:] {
-		shared = shared[:SharedPrefix(shared, l[k.index][at:])]
+// numberOf returns the number of a label, which it adds if necessary.
+func (s *seriesSorter) numberOf(label string) int32 {
+	if 2*len(s.distinct) >= len(s.slots) {
+		s.growSlots()
 	}
-	for _, rest, ok := keyField(shared, 0x0a); ok; _, rest, ok = keyField(shared, 0x0a) {
-		at, shared = at+len(shared)-len(rest), rest
+
+	slot := s.slot(label)
+	if *slot == 0 {
+		s.distinct = append(s.distinct, label)
+		s.counts = append(s.counts, 0)
+		*slot = int32(len(s.distinct))
 	}
-	name, value, _, _ := NextKeyLabel(first[at:])
-	byName := false
-	for _, k := range all[1:] {
-		n, v, _, _ := NextKeyLabel(l[k.index][at:])
-		if byName = string(n) != string(name); byName {
-			value = nil
-			break
+	return *slot - 1
+}
+
+func (s *seriesSorter) growSlots() {
+	size := max(32, 4<<bits.Len(uint(len(s.distinct))))
+	s.slots = slices.Grow(s.slots[:0], size)[:size]
+	clear(s.slots)
+
+	for number, label := range s.distinct {
+		*s.slot(label) = int32(number + 1)
+	}
+}
+
+// slot returns the slot of a label, or the empty slot where it belongs.
+func (s *seriesSorter) slot(label string) *int32 {
+	mask := uint64(len(s.slots) - 1)
+	for i := maphash.String(fingerprintSeed, label); ; i++ {
+		slot := &s.slots[i&mask]
+		if *slot == 0 || s.distinct[*slot-1] == label {
+			return slot
 		}
-		value = value[:SharedPrefix(value, v)]
 	}
-	for i := range all {
-		n, text, _, _ := NextKeyLabel(l[all[i].index][at:]) // empty if there are no more labels
-		if byName {
-			text = n
+}
+
+// sortLabels sets sorted to the distinct labels in order.
+func (s *seriesSorter) sortLabels() {
+	s.sorted = s.sorted[:0]
+	shared, isOneName := sharedValuePrefix(s.distinct)
+	for number, label := range s.distinct {
+		text, value, _, _ := NextKeyLabel(KeyBytes(label)) // Both are empty at the end of a key, which sorts first.
+		if isOneName {
+			text = value[shared:]
 		}
-		var b [8]byte
-		copy(b[:], text[len(value):])
-		all[i].digits = binary.BigEndian.Uint64(b[:])
+
+		var digits [8]byte
+		copy(digits[:], text)
+		s.sorted = append(s.sorted, sortedLabel{digits: binary.BigEndian.Uint64(digits[:]), number: int32(number)})
 	}
-	return at
+
+	slices.SortFunc(s.sorted, func(a, b sortedLabel) int {
+		if a.digits != b.digits {
+			return cmp.Compare(a.digits, b.digits)
+		}
+		return CompareKeys(KeyBytes(s.distinct[a.number]), KeyBytes(s.distinct[b.number]))
+	})
+}
+
+// sharedValuePrefix reports whether all labels have the same name. If so, it returns the length of the common prefix of
+// their values.
+func sharedValuePrefix(encoded []string) (length int, isOneName bool) {
+	firstName, shared, _, _ := NextKeyLabel(KeyBytes(encoded[0]))
+	for _, label := range encoded[1:] {
+		name, value, _, _ := NextKeyLabel(KeyBytes(label))
+		if string(name) != string(firstName) {
+			return 0, false
+		}
+		shared = shared[:SharedPrefix(shared, value)]
+	}
+	return len(shared), true
+}
+
+// distribute orders the series by their numbered labels, and pushes the size of each group onto sizes.
+func (s *seriesSorter) distribute(order []int32) {
+	next := s.counts // It now has the position of the next series with each label.
+	position := int32(0)
+	for _, label := range s.sorted {
+		size := s.counts[label.number]
+		s.sizes = append(s.sizes, size)
+		next[label.number] = position
+		position += size
+	}
+
+	s.moved = slices.Grow(s.moved[:0], len(order))[:len(order)]
+	for i, number := range s.numbers {
+		s.moved[next[number]] = order[i]
+		next[number]++
+	}
+	copy(order, s.moved)
 }
 
 // SharedPrefix returns the length of the common prefix of a and b.

@@ -118,6 +118,9 @@ func (s *meteredSeries) Key() []byte {
 	return model.AppendKey(nil, s.Labels())
 }
 
+// KeyCursor implements model.CursorSeries.
+func (s *meteredSeries) KeyCursor() model.KeyCursor { return model.KeyCursorOf(s.Series) }
+
 // Fingerprint implements model.FingerprintedSeries.
 func (s *meteredSeries) Fingerprint() uint64 { return model.FingerprintOf(s.Series) }
 

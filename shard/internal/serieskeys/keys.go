@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"iter"
-	"strings"
+	"math/bits"
 	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/varint"
 )
 
 // Table holds the keys of a set of series.
@@ -38,7 +39,9 @@ type labelUses struct{ all, active uint32 }
 // Packed is the append-only part of a Table. A copy can read the keys that were added before it was made.
 type Packed struct {
 	labels []string // by number, encoded as in a key
-	packed []byte   // for each key, the label count and the label numbers, as uvarints
+	// packed has a record for each key: its model.Fingerprint in 8 bytes, and then as uvarints the size of the
+	// key, the size of its label numbers, and these numbers.
+	packed []byte
 }
 
 // Ref identifies a key in Packed.
@@ -46,6 +49,7 @@ type Ref uint32
 
 // Add adds an active key. It also returns the labels of the key, in a slice that is valid until the next call.
 func (k *Table) Add(key []byte) (Ref, []string) {
+	fingerprint, size := model.Fingerprint(key), len(key)
 	before := k.found
 	k.found, k.texts = k.found[:0], k.texts[:0]
 	for i := 0; len(key) > 0; i++ {
@@ -65,7 +69,7 @@ func (k *Table) Add(key []byte) (Ref, []string) {
 		k.texts = append(k.texts, k.labels[n])
 		key = key[len(k.labels[n]):]
 	}
-	return k.put(k.found), k.texts
+	return k.put(fingerprint, size, k.found), k.texts
 }
 
 // firstLabel returns the number of a key's first label, which it adds if necessary.
@@ -92,9 +96,16 @@ func (k *Table) addLabel(label string, uses labelUses) uint32 {
 }
 
 // put appends a key with the given label numbers.
-func (k *Table) put(labels []uint32) Ref {
+func (k *Table) put(fingerprint uint64, keySize int, labels []uint32) Ref {
+	numberBytes := 0
+	for _, n := range labels {
+		numberBytes += (bits.Len32(n|1) + 6) / 7
+	}
+
 	ref := Ref(len(k.packed))
-	b := binary.AppendUvarint(k.packed, uint64(len(labels)))
+	b := binary.LittleEndian.AppendUint64(k.packed, fingerprint)
+	b = binary.AppendUvarint(b, uint64(keySize))
+	b = binary.AppendUvarint(b, uint64(numberBytes))
 	for _, n := range labels {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
@@ -118,22 +129,22 @@ func (k *Table) CountActive(label string) int {
 
 // Deactivate excludes a key from CountActive. The key remains readable.
 func (k *Table) Deactivate(ref Ref) {
-	for r := k.read(ref); r.left > 0; {
+	for r := k.read(ref); r.more(); {
 		k.uses[r.next()].active--
 	}
 }
 
 // Remove removes a deactivated key. Compact frees its memory.
 func (k *Table) Remove(ref Ref) {
-	r := k.read(ref)
-	for r.left > 0 {
+	for r := k.read(ref); r.more(); {
 		n := r.next()
 		if k.uses[n].all--; k.uses[n].all == 0 {
 			k.unused++
 			k.usedText -= len(k.labels[n])
 		}
 	}
-	k.garbage += len(k.packed) - int(ref) - len(r.b)
+	_, end := k.numbers(ref)
+	k.garbage += end - int(ref)
 }
 
 // Sparse reports whether Compact is worthwhile: most of the labels, by number or by size, or most of the
@@ -159,28 +170,48 @@ func (k *Table) Compact(refs iter.Seq[*Ref]) {
 	k.symbols.release(unused)
 	for ref := range refs {
 		k.found = k.found[:0]
-		for r := k.read(*ref); r.left > 0; {
+		for r := k.read(*ref); r.more(); {
 			k.found = append(k.found, moved[r.next()])
 		}
-		*ref = fresh.put(k.found)
+		fingerprint, size := k.Summary(*ref)
+		*ref = fresh.put(fingerprint, size, k.found)
 	}
 	*k = fresh
 }
 
-// keyReader yields the numbers of a key's labels.
-type keyReader struct {
-	b    []byte
-	left int
+// fingerprintBytes is the size of the first field of a packed key.
+const fingerprintBytes = 8
+
+// Summary returns the model.Fingerprint and the size of the key that ref identifies.
+func (k *Packed) Summary(ref Ref) (fingerprint uint64, size int) {
+	keySize, _ := varint.UvarintAt(k.packed, int(ref)+fingerprintBytes)
+	return binary.LittleEndian.Uint64(k.packed[ref:]), int(keySize)
 }
+
+// numbers returns the offsets in packed between which the label numbers of a key are.
+func (k *Packed) numbers(ref Ref) (start, end int) {
+	_, start = varint.UvarintAt(k.packed, int(ref)+fingerprintBytes)
+	size, start := varint.UvarintAt(k.packed, start)
+	return start, start + int(size)
+}
+
+// Cursor returns a cursor for the key that ref identifies. It refers to k, which must not change afterwards.
+func (k *Packed) Cursor(ref Ref) model.KeyCursor {
+	start, end := k.numbers(ref)
+	return model.NewNumberedKeyCursor(k.packed[start:end], &k.labels)
+}
+
+// keyReader yields the numbers of a key's labels.
+type keyReader struct{ b []byte }
 
 func (k *Packed) read(ref Ref) keyReader {
-	r := keyReader{b: k.packed[ref:]}
-	r.left = int(r.next())
-	return r
+	start, end := k.numbers(ref)
+	return keyReader{b: k.packed[start:end]}
 }
 
+func (r *keyReader) more() bool { return len(r.b) > 0 }
+
 func (r *keyReader) next() (n uint32) {
-	r.left--
 	for shift, i := 0, 0; ; shift, i = shift+7, i+1 {
 		n |= uint32(r.b[i]&0x7f) << shift
 		if r.b[i] < 0x80 {
@@ -192,7 +223,7 @@ func (r *keyReader) next() (n uint32) {
 
 // Equal reports whether ref identifies key.
 func (k *Packed) Equal(ref Ref, key []byte) bool {
-	for r := k.read(ref); r.left > 0; {
+	for r := k.read(ref); r.more(); {
 		label := k.labels[r.next()]
 		if len(key) < len(label) || string(key[:len(label)]) != label {
 			return false
@@ -204,7 +235,7 @@ func (k *Packed) Equal(ref Ref, key []byte) bool {
 
 // Append appends the key that ref identifies to dst.
 func (k *Packed) Append(dst []byte, ref Ref) []byte {
-	for r := k.read(ref); r.left > 0; {
+	for r := k.read(ref); r.more(); {
 		dst = append(dst, k.labels[r.next()]...)
 	}
 	return dst
@@ -214,36 +245,3 @@ func (k *Packed) Append(dst []byte, ref Ref) []byte {
 // removes the load.
 func (k *Packed) Prefetch(ref Ref) byte { return k.packed[ref] }
 
-// Unpacker converts keys to strings, with one allocation for many of them.
-type Unpacker struct {
-	keys Packed
-	left int // number of keys still expected
-	buf  strings.Builder
-}
-
-// These limit one allocation of an Unpacker, because any string that is in use retains all of it.
-const (
-	maxBatchKeys  = 128
-	maxBatchBytes = 64 << 10
-)
-
-// Unpacker returns an Unpacker for about n keys.
-func (k *Packed) Unpacker(n int) Unpacker { return Unpacker{keys: *k, left: n} }
-
-// Key returns the key that ref identifies.
-func (s *Unpacker) Key(ref Ref) string {
-	size := 0
-	for r := s.keys.read(ref); r.left > 0; {
-		size += len(s.keys.labels[r.next()])
-	}
-	if s.buf.Cap()-s.buf.Len() < size {
-		s.buf = strings.Builder{}
-		s.buf.Grow(size * max(1, min(s.left, maxBatchKeys, maxBatchBytes/size)))
-	}
-	s.left--
-	from := s.buf.Len()
-	for r := s.keys.read(ref); r.left > 0; {
-		s.buf.WriteString(s.keys.labels[r.next()])
-	}
-	return s.buf.String()[from:]
-}

@@ -44,9 +44,12 @@ func TestCompact(t *testing.T) {
 	}
 	require.LessOrEqual(t, max(len(table.labels), len(table.symbols.mu.labels)), 500)
 	require.LessOrEqual(t, len(table.packed), 2048)
-	unpacker := table.Unpacker(len(refs))
 	for i, ref := range refs {
-		require.Equal(t, string(key(i)), unpacker.Key(ref))
+		require.Equal(t, key(i), table.Append(nil, ref))
+		require.Equal(t, model.KeyLabels(key(i)), table.Cursor(ref).Labels())
+		fingerprint, size := table.Summary(ref)
+		require.Equal(t, model.Fingerprint(key(i)), fingerprint)
+		require.Equal(t, len(key(i)), size)
 		require.Equal(t, key(i), snapshot.Append(nil, oldRefs[i]))
 	}
 	require.Equal(t, len(refs), table.CountActive(string(keyOf("__name__", "m"))))

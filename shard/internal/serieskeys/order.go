@@ -32,7 +32,7 @@ func (k *Packed) Order() *Order {
 func (o *Order) Rank(ref Ref, depth int) (rank uint64) {
 	perRank := 64 / o.width
 	r := o.keys.read(ref)
-	for i := -depth * perRank; r.left > 0 && i < perRank; i++ {
+	for i := -depth * perRank; r.more() && i < perRank; i++ {
 		if n := r.next(); i >= 0 {
 			rank |= uint64(o.ranks[n]) << (64 - o.width*(i+1))
 		}
