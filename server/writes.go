@@ -16,14 +16,16 @@ type credentialKey struct{}
 // after a redirect has changed its method.
 func (s *Server) recordWrite(rc *fasthttp.RequestCtx, r *routing.Route) {
 	isRemoteWrite := writeoutcome.IsRemoteWrite(&rc.Request.Header)
-	credential, _ := rc.UserValue(credentialKey{}).(string)
 
 	// The remaining routes with the role write serve a standby or a forwarding server, which have their own alerts.
 	switch {
 	case r.Group == groupWrite && (isRemoteWrite || rc.IsPost() || rc.IsPut()):
+		credential, _ := rc.UserValue(credentialKey{}).(string)
 		s.writes.Record(rc, credential, writeoutcome.Of(rc))
 	case r.Role != auth.Write && isRemoteWrite, s.isUnknown(r) && writeoutcome.IsMisdirected(rc):
-		s.writes.Record(rc, credential, writeoutcome.WrongURL)
+		// An unknown path requires no credentials, so the sender has not been identified yet.
+		id, _ := s.identify(&rc.Request.Header, rc.Conn(), r) // A rejected credential has a name too.
+		s.writes.Record(rc, id.Name, writeoutcome.WrongURL)
 	}
 }
 

@@ -101,8 +101,9 @@ func TestEveryWriteIsCountedOnce(t *testing.T) {
 	send("POST /api/v1/write", "Bearer writer", "Content-Encoding: br\r\n", "x", 415, "writer unsupported")
 	send("POST /api/v1/write", "Bearer writer", "", "\xff", 400, "writer invalid")
 	send("GET /api/v1/write", "Bearer writer", remoteWrite, "", 405, "writer wrong_url")
-	send("POST /api/v1/wrote", "Bearer writer", remoteWrite, "", 404, " wrong_url")
-	send("POST /v1/metrics/v1/metrics", "Bearer writer", protobuf, "", 404, " wrong_url")
+	send("POST /api/v1/wrote", "Bearer writer", remoteWrite, "", 404, "writer wrong_url")
+	send("POST /v1/metrics/v1/metrics", "Bearer writer", protobuf, "", 404, "writer wrong_url")
+	send("POST /v1/metrics/v1/metrics", "Bearer unknown", protobuf, "", 404, " wrong_url")
 
 	send(text, "Bearer reader", "", "", 403, "reader forbidden")
 	send(text, "Bearer removed", "", "", 401, "removed unauthorized")
