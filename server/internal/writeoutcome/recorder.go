@@ -83,14 +83,18 @@ func (r *Recorder) Record(rc *fasthttp.RequestCtx, credential string, outcome Ou
 		return
 	}
 
+	// Only a removed or expired token is both known and unauthorized, and a typo cannot produce one.
+	hasFormerToken := credential != "" && outcome == Unauthorized && hasToken(h)
+	isAutomated := isClient || hasFormerToken
+
 	now := time.Now()
 	userAgent := UserAgentOf(h)
 	key := senderKey{credential: credential, address: AddressOf(rc), outcome: outcome}
-	r.streakLocked(key.withoutAddress()).add(now, userAgent, isClient)
+	r.streakLocked(key.withoutAddress()).add(now, userAgent, isAutomated)
 
 	fits := r.mu.streaks[key] != nil || len(r.mu.streaks) < maxStreaks
 	if key.address != "" && fits {
-		r.streakLocked(key).add(now, userAgent, isClient)
+		r.streakLocked(key).add(now, userAgent, isAutomated)
 	}
 }
 

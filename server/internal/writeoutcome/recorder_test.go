@@ -119,6 +119,19 @@ func TestScriptIsReportedAfterTenAttempts(t *testing.T) {
 	})
 }
 
+func TestScriptWithRemovedTokenIsReportedAfterThreeAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := New()
+		repeat(3, time.Minute, func(int) {
+			require.Empty(t, r.Senders())
+			r.Record(request("192.0.2.1", "Authorization", "Bearer removed"), "job", Unauthorized)
+			r.Record(request("192.0.2.2", "Authorization", "Bearer mistyped"), "", Unauthorized)
+			r.Record(request("192.0.2.3", "Authorization", "Basic YWRtaW46YWRtaW4="), "admin", Unauthorized)
+		})
+		require.Equal(t, []senderKey{{"job", "192.0.2.1", Unauthorized}}, reportedKeys(r))
+	})
+}
+
 func TestBurstIsNotReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New()

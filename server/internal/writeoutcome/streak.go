@@ -7,10 +7,10 @@ const (
 	period = 10 * time.Second
 	// reportAfter is the number of periods with rejections after which any sender is reported.
 	reportAfter = 10
-	// A metrics client is no person with curl, so fewer periods suffice. Behind a load balancer, each node receives only
-	// some of its requests.
-	reportClientAfter = 3
-	minDuration       = (reportAfter - 1) * period
+	// Fewer periods suffice for a sender that is unlikely to be a person with curl. Behind a load balancer, each node receives
+	// only some of its requests.
+	reportAutomatedAfter = 3
+	minDuration          = (reportAfter - 1) * period
 
 	// A streak ends after quietFactor times the mean interval between its periods, within these bounds. A load balancer
 	// spreads the requests of a sender over the nodes, so the intervals vary.
@@ -27,12 +27,12 @@ type streak struct {
 	requests    int
 
 	// These describe the latest request.
-	userAgent       string
-	isMetricsClient bool
+	userAgent   string
+	isAutomated bool
 }
 
 // add records a request. It starts a new streak if the previous one has ended.
-func (s *streak) add(now time.Time, userAgent string, isMetricsClient bool) {
+func (s *streak) add(now time.Time, userAgent string, isAutomated bool) {
 	if s.hasEnded(now) {
 		*s = streak{first: now}
 	}
@@ -43,13 +43,13 @@ func (s *streak) add(now time.Time, userAgent string, isMetricsClient bool) {
 	}
 	s.requests++
 	s.userAgent = userAgent
-	s.isMetricsClient = isMetricsClient
+	s.isAutomated = isAutomated
 }
 
 // isLasting reports whether the streak is long enough to be reported.
 func (s *streak) isLasting() bool {
-	if s.isMetricsClient {
-		return s.periods >= reportClientAfter && s.last.Sub(s.first) >= minDuration
+	if s.isAutomated {
+		return s.periods >= reportAutomatedAfter && s.last.Sub(s.first) >= minDuration
 	}
 	return s.periods >= reportAfter
 }
