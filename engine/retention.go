@@ -186,7 +186,7 @@ func (db *DB) PreviewRetention(ctx context.Context, r model.Reader, retention ti
 
 // PreviewRetentionSettings counts what SetRetention would remove now if every member called it, and
 // changes nothing. r is DB.Reader, or in a cluster a reader of all shards. Samples that have already
-// expired are not counted. The warnings are those of RetentionWarnings after a call on this node only.
+// expired are not counted. The warnings correspond to those of RetentionWarnings after a call on this node only.
 func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s RetentionSettings) (_ []RetentionEffect, warnings []string, err error) {
 	ctx, end, err := db.begin(ctx)
 	if err != nil {

@@ -150,3 +150,11 @@ func FuzzDecodePolicy(f *testing.F) {
 		require.Equal(t, p.id, decodePolicy(encoded).id)
 	})
 }
+
+func TestPreviewDoesNotClaimThatThisNodeDiffers(t *testing.T) {
+	recorded := &Policy{fallback: year}
+	a := agreement{extended: recorded, wanted: recorded, differing: []string{"n2", "n3"}}
+
+	want := []string{"These settings take effect only when every node has loaded them, including n2, n3."}
+	require.Equal(t, want, a.previewWarnings(Settings{Retention: oneDay}).All())
+}

@@ -194,7 +194,19 @@ func (a *agreement) warnings(own Settings) (w Warnings) {
 		add(&w.Blocked, "The retention settings of this node differ from those of %s. The recorded policy (%s) stays in effect until every node is upgraded and has the same retention, retention-rules and retention-bytes.",
 			strings.Join(a.differing, ", "), p)
 	} else if len(a.unreachable) > 0 && a.wanted.id != p.id {
-		add(&w.Blocked, "The changed retention settings must be confirmed by every node. The recorded policy (%s) stays in effect until these nodes are started or removed: %s.", p, strings.Join(a.unreachable, ", "))
+		add(&w.Blocked, "The changed retention settings must be loaded by every node. The recorded policy (%s) stays in effect until these nodes are started or removed: %s.", p, strings.Join(a.unreachable, ", "))
+	}
+	return w
+}
+
+// previewWarnings is like warnings, for settings that this node may not have loaded. Other nodes are then expected to differ.
+func (a *agreement) previewWarnings(proposed Settings) Warnings {
+	agreeing := *a
+	agreeing.differing = nil
+	w := agreeing.warnings(proposed)
+
+	if len(a.differing) > 0 {
+		w.Blocked = append(w.Blocked, fmt.Sprintf("These settings take effect only when every node has loaded them, including %s.", strings.Join(a.differing, ", ")))
 	}
 	return w
 }
