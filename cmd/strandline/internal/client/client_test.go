@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -303,6 +304,18 @@ func TestCredentials(t *testing.T) {
 	}
 	require.Equal(t, []string{"1", "2"}, got.Header.Values("X-A"))
 	require.Equal(t, "mimir.example", got.Host)
+}
+
+func TestUntrustedCertificateErrorHasRemedy(t *testing.T) {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	defer server.Close()
+
+	c := &Client{URL: server.URL}
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
+	require.NoError(t, err)
+
+	_, err = c.Do(req)
+	require.ErrorContains(t, err, "certificate signed by unknown authority; add a private CA")
 }
 
 func TestParseRetryAfter(t *testing.T) {

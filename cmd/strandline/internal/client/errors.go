@@ -1,6 +1,7 @@
 package client
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -31,6 +32,14 @@ func (e *TimeoutError) Error() string {
 	}
 	return fmt.Sprintf("no response from %s for %s, not even to health checks; "+
 		"check whether the server is paused, overloaded or unreachable, or increase --response-timeout", e.Server, e.After)
+}
+
+// withCAHint adds the remedy to an error that an untrusted server certificate has caused.
+func withCAHint(err error) error {
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		return fmt.Errorf("%w; add a private CA to the system's trust store, or on Linux set SSL_CERT_FILE to its certificate file", err)
+	}
+	return err
 }
 
 // StatusError is a response with a status other than 2xx.
