@@ -4,6 +4,9 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"slices"
+
+	"github.com/strandline-db/strandline/shard/internal/simd"
+	"github.com/strandline-db/strandline/wal/varint"
 )
 
 // packedLen is the number of bytes that n values of width bits take.
@@ -51,62 +54,12 @@ func unpack(dst []uint64, b []byte, width uint) {
 	switch {
 	case width == 0:
 		clear(dst)
-		return
-	case width > 56:
-		unpackWide(dst, b, width)
-		return
-	}
-	// A load of 8 bytes holds any value of up to 56 bits whatever its place in its first byte.
-	whole := 0
-	if len(b) >= 8 {
-		whole = min(len(dst), ((len(b)-8)*8+7)/int(width)+1)
-	}
-	unpackNarrow(dst[:whole], b, 0, width)
-	if whole == len(dst) {
-		return
-	}
-	// The rest lies in the last bytes: decode it from a copy with room behind it.
-	bit := uint(whole) * width
-	var tail [16]byte
-	copy(tail[:8], b[bit>>3:])
-	unpackNarrow(dst[whole:], tail[:], bit&7, width)
-}
-
-// unpackNarrow decodes values of up to 56 bits. Each must have 8 bytes to load; what
-// fits one load is taken from one.
-func unpackNarrow(dst []uint64, b []byte, bit, width uint) {
-	mask := maskOf(width)
-	switch width &= 63; { // the mask saves a range check in each shift
-	case width <= 14:
-		for ; len(dst) >= 4; dst = dst[4:] {
-			w := binary.LittleEndian.Uint64(b[bit>>3:]) >> (bit & 7)
-			dst[0] = w & mask
-			w >>= width
-			dst[1] = w & mask
-			w >>= width
-			dst[2] = w & mask
-			w >>= width
-			dst[3] = w & mask
-			bit += 4 * width
+	case width <= simd.MaxWidth:
+		simd.Unpack(dst, b, width)
+	default:
+		for i := range dst {
+			dst[i] = readBits(b, uint(i)*width, width)
 		}
-	case width <= 28:
-		for ; len(dst) >= 2; dst = dst[2:] {
-			w := binary.LittleEndian.Uint64(b[bit>>3:]) >> (bit & 7)
-			dst[0] = w & mask
-			dst[1] = w >> width & mask
-			bit += 2 * width
-		}
-	}
-	for i := range dst {
-		dst[i] = binary.LittleEndian.Uint64(b[bit>>3:]) >> (bit & 7) & mask
-		bit += width
-	}
-}
-
-// unpackWide decodes values of more than 56 bits.
-func unpackWide(dst []uint64, b []byte, width uint) {
-	for i := range dst {
-		dst[i] = readBits(b, uint(i)*width, width)
 	}
 }
 
@@ -135,11 +88,12 @@ func readUvarint(b []byte) (u uint64, rest []byte, ok bool) {
 	if len(b) > 0 && b[0] < 0x80 {
 		return uint64(b[0]), b[1:], true
 	}
-	u, w := binary.Uvarint(b)
-	if w <= 0 {
+
+	u, next := varint.UvarintAt(b, 0)
+	if next > len(b) {
 		return 0, nil, false
 	}
-	return u, b[w:], true
+	return u, b[next:], true
 }
 
 func appendZigzag(dst []byte, v int64) []byte { return binary.AppendUvarint(dst, zigzag(v)) }

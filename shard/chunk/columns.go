@@ -1,6 +1,10 @@
 package chunk
 
-import "math"
+import (
+	"math"
+
+	"github.com/strandline-db/strandline/shard/internal/simd"
+)
 
 // Ints appends an integer column, as FORMAT.md describes it, for use in another format. xs must have
 // at most MaxSamples elements, and its length is not stored. An empty column takes no space.
@@ -62,15 +66,8 @@ func (s *Scaled) Floats(dst []float64) bool {
 		for i, x := range xs {
 			dst[i] = math.Float64frombits(uint64(orderedBits(x)))
 		}
-	case s.Exponent == 0:
-		for i, x := range xs {
-			dst[i] = float64(x)
-		}
 	default:
-		p := pow10[s.Exponent]
-		for i, x := range xs {
-			dst[i] = descale(x, p)
-		}
+		simd.Scale(dst, xs, pow10[s.Exponent])
 	}
 	if len(s.Corrections) > 0 {
 		applyCorrections(dst, s.Corrections)

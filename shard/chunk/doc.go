@@ -17,6 +17,8 @@
 // only the smallest. On recorded exporter data in chunks of 240 samples, it uses 0.18 bytes per
 // value, compared with 0.57 for Gorilla-style XOR encoding.
 //
+// The loops that unpack, add up and scale integers are in internal/simd, which uses AVX2 if the CPU has it.
+//
 // Native histograms are blobs, which [Encoder.Histograms] stores with a column per bucket (hist*.go).
 // [Decoder.Blobs] restores the blobs, and [Decoder.OpenHistograms] gives access to the columns.
 //

@@ -85,16 +85,12 @@ func (corrected) decode(d *Decoder, b []byte, dst []float64) error {
 	if len(b) < 2 || int(b[0]) > maxExponent || b[1]&hasStarts != 0 {
 		return ErrCorrupt
 	}
-	p := pow10[b[0]]
-	d.x = resize(d.x, len(dst))
-	b, err := d.ints(b[1], b[2:], d.x, 0)
+
+	b, err := d.scaledInts(b[1], b[2:], dst, pow10[b[0]])
 	if err != nil {
 		return err
 	}
-	// The decimals wait in dst while the scratch serves the steps.
-	for i, x := range d.x {
-		dst[i] = descale(x, p)
-	}
+
 	steps, err := d.column(b, len(dst))
 	if err != nil {
 		return err

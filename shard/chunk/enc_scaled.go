@@ -3,6 +3,8 @@ package chunk
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/strandline-db/strandline/shard/internal/simd"
 )
 
 // integers: all values are integers, and are written as a column of them.
@@ -23,15 +25,7 @@ func (integers) append(e *Encoder, dst []byte, _ []float64) []byte {
 }
 
 func (integers) decode(d *Decoder, b []byte, dst []float64) error {
-	xs, err := d.column(b, len(dst))
-	if err != nil {
-		return err
-	}
-	xs = xs[:len(dst)]
-	for i, x := range xs {
-		dst[i] = float64(x)
-	}
-	return nil
+	return d.scaledColumn(b, dst, 1)
 }
 
 // decimals: values are integers by a power of ten, but for a few misfits (stale
@@ -82,26 +76,54 @@ func (decimals) decode(d *Decoder, b []byte, dst []float64) error {
 		if !ok || k == 0 || k > uint64(len(dst)) {
 			return ErrCorrupt
 		}
-		d.misfits, d.tmp = resize(d.misfits, int(k)), resize(d.tmp, int(k))
+		d.misfits = resize(d.misfits, int(k))
+		d.tmp = resize(d.tmp, int(k))
 		b, ok = readPositions(rest, d.misfits, len(dst), d.tmp)
 		if !ok || len(b) < 8*int(k) {
 			return ErrCorrupt
 		}
 		misfits, b = b[:8*k], b[8*k:]
 	}
-	xs, err := d.column(b, len(dst))
-	if err != nil {
+	if err := d.scaledColumn(b, dst, pow10[exp]); err != nil {
 		return err
-	}
-	p := pow10[exp]
-	xs = xs[:len(dst)]
-	for i, x := range xs {
-		dst[i] = descale(x, p)
 	}
 	for i := 0; i < len(misfits); i += 8 {
 		dst[d.misfits[i/8]] = math.Float64frombits(binary.LittleEndian.Uint64(misfits[i:]))
 	}
 	return nil
+}
+
+// scaledColumn decodes a column of integers that fills b, and divides them by p.
+func (d *Decoder) scaledColumn(b []byte, dst []float64, p float64) error {
+	if len(b) == 0 || b[0]&hasStarts != 0 {
+		return ErrCorrupt
+	}
+
+	rest, err := d.scaledInts(b[0], b[1:], dst, p)
+	if err == nil && len(rest) != 0 {
+		err = ErrCorrupt
+	}
+	return err
+}
+
+// scaledInts is like ints, but divides the integers by p.
+func (d *Decoder) scaledInts(mode byte, b []byte, dst []float64, p float64) ([]byte, error) {
+	t, rest, err := d.residuals(mode, b, len(dst))
+	if err != nil {
+		return nil, err
+	}
+
+	// Most columns are differences, which are converted without storing the integers.
+	h := &d.head
+	if id := mode & idMask; id == idDelta || id == idDeltaZig {
+		simd.Accumulate(dst, d.u, &simd.Deltas{First: h.first, Base: h.base, Shift: h.shift, Zigzag: id == idDeltaZig}, p)
+		return rest, nil
+	}
+
+	d.x = resize(d.x, len(dst))
+	t.inverse(h, d.u, d.x)
+	simd.Scale(dst, d.x, p)
+	return rest, nil
 }
 
 // column decodes a column of n int64s that fills b into scratch.

@@ -224,24 +224,33 @@ func readIntHead(h *intHead, t transform, mode byte, b []byte) (rest []byte, ok 
 // ints decodes the column after a mode byte into dst, which must not be empty, and returns the rest of b. base is added
 // to all values.
 func (d *Decoder) ints(mode byte, b []byte, dst []int64, base int64) ([]byte, error) {
-	t := transformOf(mode & idMask)
+	t, rest, err := d.residuals(mode, b, len(dst))
+	if err != nil {
+		return nil, err
+	}
+
+	d.head.first += base
+	t.inverse(&d.head, d.u, dst)
+	return rest, nil
+}
+
+// residuals decodes a column of n values after its mode byte into d.head and d.u. It returns the transform that
+// restores the values, and the rest of b.
+func (d *Decoder) residuals(mode byte, b []byte, n int) (t transform, rest []byte, err error) {
+	t = transformOf(mode & idMask)
 	if t == nil {
-		return nil, ErrUnknownEncoding
+		return nil, nil, ErrUnknownEncoding
 	}
-	h := &d.head // not a local: it would escape through the interface
-	b, ok := readIntHead(h, t, mode, b)
+
+	// The head is a field, because a local variable would escape through the interface.
+	rest, ok := readIntHead(&d.head, t, mode, b)
 	if !ok {
-		return nil, ErrCorrupt
+		return nil, nil, ErrCorrupt
 	}
-	h.first += base
-	n := t.residuals(len(dst))
-	d.u = resize(d.u, n)
-	if n > 0 {
-		var err error
-		if b, err = d.layers(b, d.u); err != nil {
-			return nil, err
-		}
+
+	d.u = resize(d.u, t.residuals(n))
+	if len(d.u) > 0 {
+		rest, err = d.layers(rest, d.u)
 	}
-	t.inverse(h, d.u, dst)
-	return b, nil
+	return t, rest, err
 }

@@ -1,5 +1,7 @@
 package chunk
 
+import "github.com/strandline-db/strandline/shard/internal/simd"
+
 // Ids of the transforms of a column of int64s, in the low 6 bits of its mode byte.
 // They are part of the format; never renumber, never reuse.
 const (
@@ -64,16 +66,7 @@ func (linear) residuals(int) int                   { return 0 }
 func (linear) forward(*intHead, []int64, []uint64) {}
 
 func (linear) inverse(h *intHead, _ []uint64, dst []int64) {
-	x := h.first
-	step := h.base << h.shift
-	for ; len(dst) > 4; dst = dst[4:] {
-		dst[0], dst[1], dst[2], dst[3] = x, x+step, x+2*step, x+3*step
-		x += 4 * step
-	}
-	for i := range dst {
-		dst[i] = x
-		x += step
-	}
+	simd.Ramp(dst, h.first, h.base<<h.shift)
 }
 
 // schedule is linear with base in units of 1000: scrapes come every so many seconds, and
@@ -88,7 +81,7 @@ func (schedule) residuals(int) int                   { return 0 }
 func (schedule) forward(*intHead, []int64, []uint64) {}
 
 func (schedule) inverse(h *intHead, _ []uint64, dst []int64) {
-	linear{}.inverse(&intHead{first: h.first, base: h.base * scheduleUnit, shift: h.shift}, nil, dst)
+	simd.Ramp(dst, h.first, (h.base*scheduleUnit)<<h.shift)
 }
 
 // frame: distance to the smallest value, which is first. For what jumps about a level.

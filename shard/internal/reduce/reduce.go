@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
+	"github.com/strandline-db/strandline/shard/internal/simd"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -230,7 +231,7 @@ func (r *Reducer) addCell(t []int64, v []float64, count int32, resets bool) {
 		}
 		r.emit(t[last], sum, count)
 	case r.need == model.NeedMin || r.need == model.NeedMax:
-		r.emit(t[last], extreme(v, r.need == model.NeedMax), count)
+		r.emit(t[last], simd.Extreme(v, r.need == model.NeedMax), count)
 	default:
 		r.emit(t[0], v[0], 1)
 		if resets && r.need == model.NeedCounter {
@@ -243,29 +244,6 @@ func (r *Reducer) addCell(t []int64, v []float64, count int32, resets bool) {
 		}
 		r.emit(t[last], v[last], count-1)
 	}
-}
-
-// extreme returns the minimum or maximum as Prometheus does: the first of equal values, and NaN only
-// if there is no other value.
-func extreme(v []float64, maximum bool) float64 {
-	for len(v) > 1 && math.IsNaN(v[0]) {
-		v = v[1:]
-	}
-	m := v[0]
-	if maximum {
-		for _, x := range v {
-			if x > m {
-				m = x
-			}
-		}
-		return m
-	}
-	for _, x := range v {
-		if x < m {
-			m = x
-		}
-	}
-	return m
 }
 
 // dropStale removes stale markers in place. n may be nil.
