@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/accum"
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
+	"github.com/strandline-db/strandline/query/internal/simd"
 )
 
 func (ev *evaluation) buildAggregate(e *parser.AggregateExpr, g grid, use usage) (node, error) {
@@ -201,9 +202,9 @@ var folds = map[parser.ItemType]fold{
 }
 
 func addToCount(into []float64, _ *accumulator, _ int, vals []float64) error {
-	for i, v := range vals {
+	for i := simd.CountColumn(into, vals); i < len(vals); i++ {
 		switch {
-		case isAbsent(v):
+		case isAbsent(vals[i]):
 		case isAbsent(into[i]):
 			into[i] = 1
 		default:
@@ -215,8 +216,8 @@ func addToCount(into []float64, _ *accumulator, _ int, vals []float64) error {
 
 // addToMin and addToMax need no case for the first value, because absent is a NaN.
 func addToMin(into []float64, _ *accumulator, _ int, vals []float64) error {
-	for i, v := range vals {
-		if !isAbsent(v) {
+	for i := simd.MinColumn(into, vals); i < len(vals); i++ {
+		if v := vals[i]; !isAbsent(v) {
 			into[i] = accum.Min(into[i], v)
 		}
 	}
@@ -224,8 +225,8 @@ func addToMin(into []float64, _ *accumulator, _ int, vals []float64) error {
 }
 
 func addToMax(into []float64, _ *accumulator, _ int, vals []float64) error {
-	for i, v := range vals {
-		if !isAbsent(v) {
+	for i := simd.MaxColumn(into, vals); i < len(vals); i++ {
+		if v := vals[i]; !isAbsent(v) {
 			into[i] = accum.Max(into[i], v)
 		}
 	}
@@ -254,8 +255,8 @@ func finishSum(vals []float64, acc *accumulator) {
 
 func addToMean(into []float64, acc *accumulator, at int, vals []float64) error {
 	counts := acc.counts[at:]
-	for i, v := range vals {
-		if !isAbsent(v) {
+	for i := simd.CountColumn(counts, vals); i < len(vals); i++ {
+		if !isAbsent(vals[i]) {
 			counts[i]++
 		}
 	}

@@ -78,6 +78,40 @@ var operators = map[parser.ItemType]operator{
 	parser.LTE:   comparison(func(l, r float64) bool { return l <= r }),
 }
 
+// outcomes says for which relations of two values a comparison holds. It saves a call of the operator per value.
+type outcomes struct{ less, equal, greater, unordered bool }
+
+// outcomesOf returns the outcomes of a comparison, whose operands are exchanged if swap is set.
+func outcomesOf(op operator, swap bool) (o outcomes) {
+	_, o.less = op(0, 1)
+	_, o.equal = op(0, 0)
+	_, o.greater = op(1, 0)
+	_, o.unordered = op(math.NaN(), 0)
+	if swap {
+		o.less, o.greater = o.greater, o.less
+	}
+	return o
+}
+
+// filter removes the values for which the comparison with the same element of others does not hold.
+func (o outcomes) filter(vals, others []float64) {
+	others = others[:len(vals)]
+	for i, v := range vals {
+		holds := o.unordered
+		switch other := others[i]; {
+		case v > other:
+			holds = o.greater
+		case v < other:
+			holds = o.less
+		case v == other:
+			holds = o.equal
+		}
+		if !holds {
+			vals[i] = absent
+		}
+	}
+}
+
 func truth(b bool) float64 {
 	if b {
 		return 1
@@ -110,6 +144,11 @@ func (ev *evaluation) scalars(left, right node, op operator, compares bool, g gr
 func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op operator, swap bool, g grid) node {
 	var with []float64
 	compares := e.Op.IsComparisonOperator()
+	var kept outcomes
+	if compares {
+		kept = outcomesOf(op, swap)
+	}
+
 	if operand := e.LHS; !scales(e.Op, swap) {
 		if swap {
 			operand = e.RHS
@@ -130,6 +169,11 @@ func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op o
 			}
 			return nil
 		}
+		if compares && !e.ReturnBool {
+			kept.filter(s.vals, with[s.from:])
+			return nil
+		}
+
 		for i, v := range s.vals {
 			if isAbsent(v) {
 				continue
@@ -139,13 +183,8 @@ func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op o
 				l, r = r, l
 			}
 			res, keep := op(l, r)
-			switch {
-			case e.ReturnBool:
+			if e.ReturnBool {
 				res = truth(keep)
-			case !keep:
-				res = absent
-			case compares:
-				res = v
 			}
 			s.vals[i] = res
 		}

@@ -4,22 +4,16 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+
+	"github.com/strandline-db/strandline/query/internal/simd"
 )
 
-// fixed is a number of 128 bits in two's complement: so many times 2^low, see exact.
-type fixed struct{ hi, lo uint64 }
+// fixed is a multiple of 2^low: (hi<<shift + lo) times that, see exact. The two parts are added up separately, without a
+// carry. Running totals can wrap, but the difference for a window fits in 53 bits per part.
+type fixed struct{ hi, lo int64 }
 
-func (a fixed) plus(b fixed) fixed {
-	lo, carry := bits.Add64(a.lo, b.lo, 0)
-	hi, _ := bits.Add64(a.hi, b.hi, carry)
-	return fixed{hi, lo}
-}
-
-func (a fixed) minus(b fixed) fixed {
-	lo, borrow := bits.Sub64(a.lo, b.lo, 0)
-	hi, _ := bits.Sub64(a.hi, b.hi, borrow)
-	return fixed{hi, lo}
-}
+func (a fixed) plus(b fixed) fixed  { return fixed{a.hi + b.hi, a.lo + b.lo} }
+func (a fixed) minus(b fixed) fixed { return fixed{a.hi - b.hi, a.lo - b.lo} }
 
 // exact has the running totals of a series' values, nothing rounded. A difference of two is the
 // sum of a window, however wide.
@@ -29,8 +23,10 @@ func (a fixed) minus(b fixed) fixed {
 // second sum either, the two together are the true sum, and adding them rounds it once. So the
 // true sum, rounded, has the same bits. usable says whether this holds for all windows.
 type exact struct {
-	low   int     // all values are multiples of 2^low
-	scale float64 // 2^low
+	unit, perUnit float64 // 2^low, of which all values are multiples, and its inverse
+	shift         uint    // the number of bits of a value that are in fixed.lo
+	high, perHigh float64 // 2^shift and its inverse
+
 	total []fixed // of the values before each
 	whole bool    // no sum of a window is rounded at all
 	// plain are the totals if all values are whole numbers, and so few that no total is rounded;
@@ -100,6 +96,15 @@ func (x *exact) fillPlain(vs []float64) bool {
 // multiple of 2^low that is exact while it is below 2^(low+53).
 func (x *exact) usable(vs []float64, widest int) bool {
 	low, top := math.MaxInt, math.MinInt
+	if lowest, largest, n := simd.BitRange(vs); n > 0 {
+		vs = vs[n:]
+		if largest > 0 {
+			_, top = math.Frexp(largest)
+			_, low = math.Frexp(lowest)
+			low--
+		}
+	}
+
 	for _, v := range vs {
 		b := math.Float64bits(v)
 		e := int(b >> 52 & 0x7ff)
@@ -115,60 +120,36 @@ func (x *exact) usable(vs []float64, widest int) bool {
 	if low > top { // all are zero
 		low, top = 0, 0
 	}
+
 	n := bits.Len(uint(widest))
-	x.low, x.scale, x.whole = low, math.Ldexp(1, low), top+n-low <= 53
+	x.whole = top+n-low <= 53
+	x.unit = math.Ldexp(1, low)
+	x.perUnit = 1 / x.unit
+	x.shift = uint(53 - n)
+	x.high = float64(uint64(1) << x.shift)
+	x.perHigh = 1 / x.high
 	return low >= -1022 && top+n < 1023 && top+2*n-low <= 106
 }
 
-// of returns a value that is a multiple of 2^low.
+// of splits a value that is a multiple of 2^low. All operations are exact.
 func (x *exact) of(v float64) fixed {
-	b := math.Float64bits(v)
-	if b<<1 == 0 {
-		return fixed{}
-	}
-	m := b&(1<<52-1) | 1<<52
-	if s := int(b>>52&0x7ff) - 1075 - x.low; s < 0 {
-		m >>= uint(-s) // zeros only
-	} else {
-		up := uint(s)
-		f := fixed{hi: m>>(64-up) | m<<(up-64), lo: m << up} // a shift by 64 or more gives 0
-		if v < 0 {
-			return fixed{}.minus(f)
-		}
-		return f
-	}
-	if v < 0 {
-		return fixed{}.minus(fixed{lo: m})
-	}
-	return fixed{lo: m}
+	units := float64(v * x.perUnit)
+	hi := int64(units * x.perHigh)
+	return fixed{hi, int64(units - float64(float64(hi)*x.high))}
 }
 
-// value rounds to the nearest float.
-func (x *exact) value(f fixed) float64 {
-	sign := x.scale
-	if int64(f.hi) < 0 {
-		f, sign = fixed{}.minus(f), -sign
-	}
-	if f.hi == 0 {
-		return float64(f.lo) * sign
-	}
-	up := uint(bits.LeadingZeros64(f.hi))
-	m := f.hi<<up | f.lo>>(64-up)
-	if f.lo<<up != 0 {
-		m |= 1 // all that matters of the rest: that there is one
-	}
-	return float64(m) * math.Float64frombits(uint64(1023+64-up)<<52) * sign // times 2^(64-up)
-}
-
-// sum is that of the values from lo to hi.
+// sum returns the sum of the values from lo to hi, rounded once.
 func (x *exact) sum(lo, hi int32) float64 {
 	if len(x.plain) > 0 {
 		return x.plain[hi] - x.plain[lo]
 	}
-	return x.value(x.total[hi].minus(x.total[lo]))
+
+	f := x.total[hi].minus(x.total[lo])
+	return float64((float64(float64(f.hi)*x.high) + float64(f.lo)) * x.unit)
 }
 
-// lost is what rounding has taken from a plain sum of the values from lo to hi.
+// lost returns the rounding error of a plain sum of the values from lo to hi. It fits in 53 bits; see usable.
 func (x *exact) lost(lo, hi int32, sum float64) float64 {
-	return x.value(x.total[hi].minus(x.total[lo]).minus(x.of(sum)))
+	f := x.total[hi].minus(x.total[lo]).minus(x.of(sum))
+	return float64(float64(f.hi<<(x.shift&63)+f.lo) * x.unit)
 }

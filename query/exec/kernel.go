@@ -2,10 +2,10 @@ package exec
 
 import (
 	"context"
-	"slices"
 	"sort"
 
 	"github.com/strandline-db/strandline/query/internal/deltas"
+	"github.com/strandline-db/strandline/query/internal/simd"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -69,29 +69,39 @@ func (w *windows) count(lo, hi int32) int64 {
 
 // dropStale leaves out stale markers, which are no samples to a range.
 func (w *windows) dropStale() {
-	i := 0
+	i := simd.SkipPresent(w.v)
 	for i < len(w.v) && !isAbsent(w.v[i]) {
 		i++
 	}
 	if i == len(w.v) {
 		return
 	}
+
 	n := i
 	for ; i < len(w.v); i++ {
-		if !isAbsent(w.v[i]) {
-			if w.t[n], w.v[n] = w.t[i], w.v[i]; len(w.n) > 0 {
-				w.n[n] = w.n[i]
-			}
-			if len(w.st) > 0 {
-				w.st[n] = w.st[i]
-			}
-			n++
+		if isAbsent(w.v[i]) {
+			continue
 		}
+		w.t[n] = w.t[i]
+		w.v[n] = w.v[i]
+		if len(w.n) > 0 {
+			w.n[n] = w.n[i]
+		}
+		if len(w.st) > 0 {
+			w.st[n] = w.st[i]
+		}
+		n++
 	}
+
+	w.t = w.t[:n]
+	w.v = w.v[:n]
+	w.n = w.n[:min(n, len(w.n))]
 	w.st = w.st[:min(n, len(w.st))]
-	if w.t, w.v = w.t[:n], w.v[:n]; len(w.n) > 0 {
-		w.n = w.n[:n]
-	}
+}
+
+// forSIMD returns the windows in the form that package simd accepts.
+func (w *windows) forSIMD() *simd.Windows {
+	return &simd.Windows{T: w.t, V: w.v, Lo: w.lo, Hi: w.hi, Before: w.before, First: w.when.first, Step: w.when.step, Width: w.width}
 }
 
 // locate finds the samples of each window. Both bounds only advance.
@@ -99,18 +109,26 @@ func (w *windows) locate(at when, width int64) {
 	// The series of a target have the same timestamps, so the previous result often applies. Comparing
 	// them is slower than searching if there are many samples per step.
 	few := len(w.t) <= 8*at.n
-	if w.again = few && at == w.when && width == w.width && slices.Equal(w.t, w.located); w.again {
+	w.again = few && at == w.when && width == w.width && simd.Equal(w.t, w.located)
+	if w.again {
 		return
 	}
-	if w.when, w.width = at, width; few {
+
+	w.when = at
+	w.width = width
+	if few {
 		w.located = append(w.located[:0], w.t...)
 	} else {
 		w.located = append(w.located[:0], 1, 0) // equal to no series
 	}
+
 	if cap(w.lo) < at.n {
-		w.lo, w.hi = make([]int32, at.n), make([]int32, at.n)
+		w.lo = make([]int32, at.n)
+		w.hi = make([]int32, at.n)
 	}
-	w.lo, w.hi = w.lo[:at.n], w.hi[:at.n]
+	w.lo = w.lo[:at.n]
+	w.hi = w.hi[:at.n]
+
 	advance(w.hi, w.t, at.first, at.step)
 	own := at.n
 	if at.step > 0 && width%at.step == 0 { // a window starts where an earlier one ends

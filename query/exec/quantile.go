@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/strandline-db/strandline/query/internal/simd"
 )
 
 // quantile is that of Prometheus; it sorts vals.
@@ -106,44 +108,110 @@ func partition(vals []float64, pivot float64) (n int) {
 	return n
 }
 
-// quantileOverTime keeps the window's values sorted while it goes forward: a sample is put in
-// its place when it enters, and taken out when it leaves.
+// quantileOverTime returns the kernel of quantile_over_time.
 func (ev *evaluation) quantileOverTime(arg parser.Expr, args *scalarArgs) func() kernel {
 	return func() kernel {
-		var sorted []float64
+		var k windowQuantiles
 		return func(w *windows, out []float64) {
-			slide := !slices.ContainsFunc(w.v, negativeZero)
-			sorted = sorted[:0]
-			from, to := int32(0), int32(0) // what is in sorted
+			k.reset(w.v)
 			for i := range out {
-				lo, hi := w.lo[i], w.hi[i]
-				if lo == hi {
+				if w.lo[i] == w.hi[i] {
 					out[i] = absent
 					continue
 				}
+
 				q := args.vals[0][w.from+i]
 				if v, is := outOfRange(q); is {
 					ev.note(annotations.New().Add(annotations.NewInvalidQuantileWarning(q, arg.PositionRange())))
 					out[i] = v
 					continue
 				}
-				if next := i + 1; slide && (next == len(out) || 2*(w.lo[next]-lo+w.hi[next]-hi) >= w.hi[next]-w.lo[next]) && (lo >= to || 2*(lo-from+hi-to) >= hi-lo) {
-					// Neither this window nor the next can reuse a sorted one.
-					sorted = append(sorted[:0], w.v[lo:hi]...)
-					out[i], from, to = selectQuantile(q, sorted), 0, 0
-					continue
-				}
-				if !slide || lo >= to || 2*(lo-from+hi-to) >= hi-lo { // less work anew
-					sorted = append(sorted[:0], w.v[lo:hi]...)
-					sortValues(sorted)
-				} else {
-					sorted = slid(sorted, w.v[from:lo], w.v[to:hi])
-				}
-				from, to = lo, hi
-				out[i] = interpolated(q, sorted)
+				out[i] = k.of(w, i, q)
 			}
 		}
 	}
+}
+
+// windowQuantiles computes quantiles of the windows of a series, in order. If a window differs little from the previous
+// one, it keeps the values sorted: a sample is inserted when it enters, and removed when it leaves. Otherwise it selects
+// the result without sorting.
+type windowQuantiles struct {
+	values   []float64
+	from, to int32 // values has these samples, sorted
+
+	negativeZeros bool    // the series has one, so each window must be sorted as in Prometheus
+	useSIMD       bool    // simd.Select can be used
+	previous      float64 // its last result
+}
+
+// With simd.Select, a window takes as long as its number of samples plus selectOverhead. On that scale, each sample that
+// enters or leaves a sorted window takes slideCost.
+const (
+	selectOverhead = 400
+	slideCost      = 80
+)
+
+// reset starts a series.
+func (k *windowQuantiles) reset(vs []float64) {
+	*k = windowQuantiles{values: k.values[:0], useSIMD: simd.Enabled()}
+	for _, v := range vs {
+		if negativeZero(v) {
+			k.negativeZeros = true
+		}
+		if math.IsNaN(v) {
+			k.useSIMD = false
+		}
+	}
+}
+
+// of returns the quantile of window i, which must not be empty, for a q in [0, 1].
+func (k *windowQuantiles) of(w *windows, i int, q float64) float64 {
+	lo, hi := w.lo[i], w.hi[i]
+	window := w.v[lo:hi]
+	if k.negativeZeros {
+		k.values = append(k.values[:0], window...)
+		return quantile(q, k.values)
+	}
+
+	switch {
+	case k.slides(k.from, k.to, lo, hi):
+		k.values = slid(k.values, w.v[k.from:lo], w.v[k.to:hi])
+	case i+1 < len(w.lo) && k.slides(lo, hi, w.lo[i+1], w.hi[i+1]):
+		k.values = append(k.values[:0], window...)
+		slices.Sort(k.values)
+	default:
+		return k.selectFrom(window, q)
+	}
+	k.from = lo
+	k.to = hi
+	return interpolated(q, k.values)
+}
+
+// slides reports whether the fastest way to the quantile of window lo:hi is to update the sorted samples from:to.
+func (k *windowQuantiles) slides(from, to, lo, hi int32) bool {
+	changes, length := int64(lo-from)+int64(hi-to), int64(hi-lo)
+	if k.useSIMD && slideCost*changes >= length+selectOverhead {
+		return false
+	}
+	return lo < to && 2*changes < length
+}
+
+// selectFrom returns the quantile of a window without sorting it.
+func (k *windowQuantiles) selectFrom(window []float64, q float64) float64 {
+	k.from = 0
+	k.to = 0
+	if !k.useSIMD {
+		k.values = append(k.values[:0], window...)
+		return selectQuantile(q, k.values)
+	}
+
+	// Only these two elements are used for the result.
+	rank := int(q * float64(len(window)-1))
+	values := slices.Grow(k.values[:0], len(window)+simd.SelectPadding)[:len(window)+simd.SelectPadding]
+	values[rank], values[rank+1] = simd.Select(values, window, rank, k.previous)
+	k.previous = values[rank]
+	k.values = values
+	return interpolated(q, values[:len(window)])
 }
 
 // slid removes values from sorted ones and inserts others.

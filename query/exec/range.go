@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/query/internal/functions"
+	"github.com/strandline-db/strandline/query/internal/simd"
 )
 
 // rangeFunctions are those that have a kernel of their own and no argument beside the range.
@@ -64,28 +65,38 @@ func perWindow(fn func(w *windows, lo, hi int32) float64) kernel {
 // keeps. seconds is the window's width to divide by; 0: none.
 func extrapolated(counter bool, seconds float64) func() kernel {
 	return func() kernel {
-		var resets []int32 // positions of samples below the one before
+		var resets []int32
 		var known reaches
 		return func(w *windows, out []float64) {
-			if resets = resets[:0]; counter {
-				for i := 1; i < len(w.v); i++ {
-					if w.v[i] < w.v[i-1] {
-						resets = append(resets, int32(i))
-					}
-				}
+			if counter {
+				resets = appendResets(resets[:0], w.v)
 			}
-			passed := 0
-			for i := range out {
+
+			// The first windows may be computed already, but only those without a reset are correct.
+			computed := simd.Extrapolate(out, w.forSIMD(), counter, seconds)
+			first := computed
+			if len(resets) > 0 {
+				first = 0
+			}
+
+			ahead := resets // those after the first sample of the window
+			for i := first; i < len(out); i++ {
 				lo, last := w.lo[i], w.hi[i]-1
 				if last <= lo {
 					out[i] = absent
 					continue
 				}
-				diff := w.v[last] - w.v[lo]
-				for passed < len(resets) && resets[passed] <= lo {
-					passed++
+
+				for len(ahead) > 0 && ahead[0] <= lo {
+					ahead = ahead[1:]
 				}
-				for _, at := range resets[passed:] {
+				hasReset := len(ahead) > 0 && ahead[0] <= last
+				if i < computed && !hasReset {
+					continue
+				}
+
+				diff := w.v[last] - w.v[lo]
+				for _, at := range ahead {
 					if at > last {
 						break
 					}
@@ -95,6 +106,23 @@ func extrapolated(counter bool, seconds float64) func() kernel {
 			}
 		}
 	}
+}
+
+// appendResets appends the indexes of the values that are less than the previous one.
+func appendResets(resets []int32, v []float64) []int32 {
+	for from := 0; from+1 < len(v); {
+		from += simd.SkipRising(v[from:])
+
+		// If resets are frequent, skipping again after each would be slow.
+		part := v[from:min(from+64, len(v))]
+		for i := 1; i < len(part); i++ {
+			if part[i] < part[i-1] {
+				resets = append(resets, int32(from+i))
+			}
+		}
+		from += len(part) - 1
+	}
+	return resets
 }
 
 // factor is by how much the difference between the first and last sample of a window grows
@@ -168,7 +196,7 @@ func (r *reach) measure(sampled int64) {
 // lastTwo is irate and idelta.
 func lastTwo(rate bool) kernel {
 	return func(w *windows, out []float64) {
-		for i := range out {
+		for i := simd.LastTwo(out, w.forSIMD(), rate); i < len(out); i++ {
 			last := w.hi[i] - 1
 			if last <= w.lo[i] {
 				out[i] = absent
@@ -210,6 +238,12 @@ func counted(count func(vs []float64) int) kernel {
 }
 
 func countChanges(vs []float64) (n int) {
+	if len(vs) > 8 { // a window often advances by only a few samples, which do not justify a call
+		var pairs int
+		n, pairs = simd.CountChanges(vs)
+		vs = vs[pairs:]
+	}
+
 	prev := vs[0]
 	for _, v := range vs[1:] {
 		changed := 0
@@ -234,77 +268,4 @@ func countResets(vs []float64) (n int) {
 		prev = v
 	}
 	return n
-}
-
-// extremes is max_over_time and min_over_time.
-type extremes struct {
-	queue []int32 // positions whose values go down (for the maximum), of what may still be one
-}
-
-// Scanning each window is faster than maintaining a queue if no window has more than naive samples, or
-// if a sample is in at most naiveOverlap windows on average.
-const (
-	naive        = 12
-	naiveOverlap = 6
-)
-
-func (e *extremes) max(w *windows, out []float64) { e.compute(w, out, 1) }
-func (e *extremes) min(w *windows, out []float64) { e.compute(w, out, -1) }
-
-// compute finds the largest of the values times sign: of equal ones the first, of a NaN and
-// another value the other.
-func (e *extremes) compute(w *windows, out []float64, sign float64) {
-	widest, all := int32(0), 0
-	for i := range out {
-		widest, all = max(widest, w.hi[i]-w.lo[i]), all+int(w.hi[i]-w.lo[i])
-	}
-	if widest <= naive || all <= naiveOverlap*len(w.v) {
-		for i := range out {
-			out[i] = largest(w.v[w.lo[i]:w.hi[i]], sign)
-		}
-		return
-	}
-	e.queue = e.queue[:0]
-	front, next := 0, int32(0)
-	for i := range out {
-		lo, hi := w.lo[i], w.hi[i]
-		if lo == hi {
-			out[i] = absent
-			continue
-		}
-		for next = max(next, lo); next < hi; next++ {
-			v := w.v[next]
-			if math.IsNaN(v) {
-				continue
-			}
-			for len(e.queue) > front && w.v[e.queue[len(e.queue)-1]]*sign < v*sign {
-				e.queue = e.queue[:len(e.queue)-1]
-			}
-			e.queue = append(e.queue, next)
-		}
-		for front < len(e.queue) && e.queue[front] < lo {
-			front++
-		}
-		if front == len(e.queue) {
-			out[i] = w.v[hi-1] // all are NaN
-		} else {
-			out[i] = w.v[e.queue[front]]
-		}
-	}
-}
-
-func largest(vs []float64, sign float64) float64 {
-	if len(vs) == 0 {
-		return absent
-	}
-	for len(vs) > 1 && math.IsNaN(vs[0]) {
-		vs = vs[1:]
-	}
-	at, most := 0, vs[0]*sign
-	for i, v := range vs {
-		if v *= sign; v > most {
-			at, most = i, v
-		}
-	}
-	return vs[at]
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/prometheus/util/kahansum"
 
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/query/internal/simd"
 )
 
 // line is deriv and predict_linear: the line of least squares through a window's samples, as
@@ -20,26 +21,38 @@ type line struct {
 	// From the start of the current window to before these indexes, the values are the same and the times are
 	// evenly apart.
 	sameEnd, evenEnd int32
+
+	// products has the results of product for the windows from productsFrom to before productsTo.
+	products                 simd.Sums
+	productsFrom, productsTo int
 }
 
 func (l *line) compute(w *windows, out []float64) {
 	l.exact = w.exact.fill(w)
-	l.sameEnd, l.evenEnd = 0, 0
+	l.sameEnd = 0
+	l.evenEnd = 0
+	l.productsTo = 0
+
 	for i := range out {
-		lo, hi := w.lo[i], w.hi[i]
-		if hi-lo < 2 {
+		if w.hi[i]-w.lo[i] < 2 {
 			out[i] = absent
 			continue
 		}
-		at := w.t[lo]
+
+		slope, intercept := l.regression(w, i)
+		out[i] = slope
 		if l.predict != nil {
-			at = l.g.at(w.from + i)
-		}
-		slope, intercept := l.regression(w, lo, hi, at)
-		if out[i] = slope; l.predict != nil {
 			out[i] = slope*l.predict.vals[0][w.from+i] + intercept
 		}
 	}
+}
+
+// origin returns the time at which the intercept of window i is computed.
+func (l *line) origin(w *windows, i int) int64 {
+	if l.predict != nil {
+		return l.g.at(w.from + i)
+	}
+	return w.t[w.lo[i]]
 }
 
 // extendRuns finds how far the values stay the same, and the times evenly apart, from sample lo on. It stops at
@@ -55,8 +68,9 @@ func (l *line) extendRuns(w *windows, lo, hi int32) {
 	l.sameEnd, l.evenEnd = same, even
 }
 
-// regression returns the slope a second, and the line's value at a time.
-func (l *line) regression(w *windows, lo, hi int32, at int64) (slope, intercept float64) {
+// regression returns the slope per second for window i, and the value of the line at its origin.
+func (l *line) regression(w *windows, i int) (slope, intercept float64) {
+	lo, hi := w.lo[i], w.hi[i]
 	ts, vs := w.t[lo:hi], w.v[lo:hi]
 	l.extendRuns(w, lo, hi)
 	if l.sameEnd >= hi {
@@ -65,9 +79,9 @@ func (l *line) regression(w *windows, lo, hi int32, at int64) (slope, intercept 
 		}
 		return 0, vs[0]
 	}
-	x, y, xy, xx := l.evenSums(w, lo, hi, at)
+	x, y, xy, xx := l.evenSums(w, i)
 	if !accum.IsFinite(xy) {
-		x, y, xy, xx = lineSums(ts, vs, at)
+		x, y, xy, xx = lineSums(ts, vs, l.origin(w, i))
 	}
 	n := float64(len(vs))
 	covariance, variance := xy-x*y/n, xx-x*x/n
@@ -76,13 +90,53 @@ func (l *line) regression(w *windows, lo, hi int32, at int64) (slope, intercept 
 }
 
 // evenSums are those of lineSums if the times are evenly apart and values exact, else NaN.
-func (l *line) evenSums(w *windows, lo, hi int32, at int64) (x, y, xy, xx float64) {
+func (l *line) evenSums(w *windows, i int) (x, y, xy, xx float64) {
+	lo, hi := w.lo[i], w.hi[i]
 	if !l.exact || l.evenEnd < hi {
 		return 0, 0, math.NaN(), 0
 	}
-	ts, vs := w.t[lo:hi], w.v[lo:hi]
-	l.x.reach(ts[0]-at, ts[1]-ts[0], len(ts))
-	return l.x.sum[hi-lo], w.exact.sum(lo, hi), product(l.x.of, vs), l.x.squares[hi-lo]
+
+	first, interval := l.timesOf(w, i)
+	l.x.reach(first, interval, int(hi-lo))
+	if i >= l.productsTo {
+		l.computeProducts(w, i)
+	}
+
+	if k := i - l.productsFrom; i < l.productsTo {
+		xy = l.products.Totals[k] + l.products.Compensations[k]
+	} else {
+		xy = product(l.x.of, w.v[lo:hi])
+	}
+	return l.x.sum[hi-lo], w.exact.sum(lo, hi), xy, l.x.squares[hi-lo]
+}
+
+// timesOf returns the time of the first sample of window i relative to its origin, and the interval to the second.
+func (l *line) timesOf(w *windows, i int) (first, interval int64) {
+	ts := w.t[w.lo[i]:]
+	return ts[0] - l.origin(w, i), ts[1] - ts[0]
+}
+
+// computeProducts tries to compute the products for a batch of windows from i on, which must start with the times in l.x.
+func (l *line) computeProducts(w *windows, i int) {
+	if !simd.Enabled() {
+		return
+	}
+
+	end, longest := i, int32(0)
+	for ; end < min(i+simd.Batch, len(w.lo)); end++ {
+		length := w.hi[end] - w.lo[end]
+		if length < 2 {
+			break
+		}
+		if first, interval := l.timesOf(w, end); first != l.x.first || interval != l.x.interval {
+			break
+		}
+		longest = max(longest, length)
+	}
+
+	l.x.reach(l.x.first, l.x.interval, int(longest))
+	l.productsFrom = i
+	l.productsTo = i + l.products.OfProducts(w.v, l.x.of, w.lo[i:end], w.hi[i:end])
 }
 
 // product adds up the products of two columns of finite numbers.

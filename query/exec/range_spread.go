@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/prometheus/util/kahansum"
 
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/query/internal/simd"
 )
 
 // spread gathers the variance of a window as Prometheus does (Welford's way, with compensation).
@@ -39,6 +40,20 @@ func (s spread) finish(vs []float64, n int32) float64 {
 // variances is stdvar_over_time.
 func variances(w *windows, out []float64) {
 	i := 0
+	var sums simd.Sums
+	for {
+		n := sums.OfDeviations(w.v, w.lo[i:len(out)], w.hi[i:])
+		if n == 0 {
+			break
+		}
+		for k := range n {
+			length := w.hi[i] - w.lo[i]
+			s := spread{n: float64(length), sum: sums.Totals[k], cSum: sums.Compensations[k]}
+			out[i] = s.finish(w.v[w.lo[i]:w.hi[i]], length)
+			i++
+		}
+	}
+
 	for ; i+4 <= len(out); i += 4 {
 		n, v0, v1, v2, v3 := w.four(i)
 		s0, s1, s2, s3 := fourSpreads(v0, v1, v2, v3)

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/prometheus/util/kahansum"
 
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/query/internal/simd"
 )
 
 // windowSums is sum_over_time. Prometheus adds with compensation, which depends on
@@ -83,15 +84,22 @@ func plain(w *windows, out []float64) {
 		}
 		out[i] = sum
 	}
-	i := 0
-	for ; i+8 <= len(out); i += 8 {
-		n, sums := w.eightSums(i)
-		for k, sum := range sums {
-			rest(i+k, n, sum)
+
+	for i := 0; i < len(out); {
+		computed := simd.PlainSums(out[i:], w.v, w.lo[i:len(out)], w.hi[i:])
+		switch {
+		case computed > 0:
+			i += computed
+		case i+8 <= len(out):
+			n, sums := w.eightSums(i)
+			for k, sum := range sums {
+				rest(i+k, n, sum)
+			}
+			i += 8
+		default:
+			rest(i, 0, 0)
+			i++
 		}
-	}
-	for ; i < len(out); i++ {
-		rest(i, 0, 0)
 	}
 }
 
@@ -114,6 +122,18 @@ func (w *windows) eightSums(i int) (n int32, sums [8]float64) {
 // compensated adds up every window as Prometheus does.
 func compensated(w *windows, out []float64, finish func(sum, c float64, n int64) float64) {
 	i := 0
+	var sums simd.Sums
+	for {
+		n := sums.OfValues(w.v, w.lo[i:len(out)], w.hi[i:])
+		if n == 0 {
+			break
+		}
+		for k := range n {
+			out[i] = finishWindow(w, i, w.hi[i]-w.lo[i], sums.Totals[k], sums.Compensations[k], finish)
+			i++
+		}
+	}
+
 	for ; i+4 <= len(out); i += 4 {
 		n, v0, v1, v2, v3 := w.four(i)
 		s0, s1, s2, s3 := 0., 0., 0., 0.

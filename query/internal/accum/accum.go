@@ -5,6 +5,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/util/kahansum"
+
+	"github.com/strandline-db/strandline/query/internal/simd"
 )
 
 // Sum is a compensated (Kahan-Neumaier) sum. The zero value is an empty sum.
@@ -39,8 +41,8 @@ func (s Sum) Mean(n float64) float64 { return s.Total/n + s.Compensation/n }
 // It reports whether adding a finite value made a finite sum infinite.
 func AddColumn(totals, compensations, vals []float64) (overflowed bool) {
 	totals, compensations = totals[:len(vals)], compensations[:len(vals)]
-	for i, v := range vals {
-		total := totals[i]
+	for i := simd.AddColumn(totals, compensations, vals); i < len(vals); i++ {
+		v, total := vals[i], totals[i]
 		t, c := AddFinite(v, total, compensations[i])
 		switch {
 		case c*0 == 0: // c is finite, so v, total and t are too
@@ -52,7 +54,8 @@ func AddColumn(totals, compensations, vals []float64) (overflowed bool) {
 			t, c = kahansum.Inc(v, total, compensations[i])
 			overflowed = overflowed || math.IsInf(t, 0) && IsFinite(v) && IsFinite(total)
 		}
-		totals[i], compensations[i] = t, c
+		totals[i] = t
+		compensations[i] = c
 	}
 	return overflowed
 }
