@@ -27,12 +27,23 @@ func (*selected) Prefetch(list []model.Series, w *model.Windows) {
 // touch loads each cache line of the series.
 func (x *selected) touch() uint64 { return uint64(len(x.key)+len(x.blocks)) + uint64(x.keySize) }
 
-// touchReferenced loads the start of the key, and the samples of the head that the windows probably need.
-func (x *selected) touchReferenced(w *model.Windows) (sum uint64) {
+// touchBytes loads each cache line of a string.
+func touchBytes(s string) (sum uint64) {
+	const line = 64
+	for i := len(s) - 1; i >= 0; i -= line {
+		sum += uint64(s[i] + s[0])
+	}
+	return sum
+}
+
+// touchReferenced loads the key, the first lists of chunks, and the samples of the head that the windows probably need.
+func (x *selected) touchReferenced(w *model.Windows) uint64 {
+	sum := touchBytes(x.key)
 	if x.isPacked() {
-		sum = uint64(x.sel.packed.Prefetch(x.packed))
-	} else if x.key != "" {
-		sum = uint64(x.key[0] + x.key[len(x.key)/2] + x.key[len(x.key)-1])
+		sum += uint64(x.sel.packed.Prefetch(x.packed))
+	}
+	for i := range min(len(x.blocks), inlineBlockParts) {
+		sum += uint64(x.blocks[i].list.Prefetch())
 	}
 
 	if len(x.heads) == 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"unsafe"
 
@@ -34,6 +35,7 @@ func (x *selected) Fingerprint() uint64 { return x.hash }
 // KeyCursor implements model.CursorSeries.
 func (x *selected) KeyCursor() model.KeyCursor {
 	if !x.isPacked() {
+		runtime.KeepAlive(touchBytes(x.key)) // Each label has the position of the next, so their cache misses would not overlap.
 		return model.NewKeyCursor(model.KeyBytes(x.key))
 	}
 	return x.sel.packed.Cursor(x.packed)

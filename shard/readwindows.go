@@ -98,6 +98,7 @@ type windowReader struct {
 	s       *seriesReader
 	dst     *model.Columns
 	senders []*selected
+	room    [2]*selected  // for senders
 	plans   []*block.Plan // by sender
 	starts  model.Starts
 	// preceding is the first timestamp in the window if an earlier read has covered its start, or math.MaxInt64.
@@ -126,7 +127,10 @@ type chunkRef struct{ part, meta int32 }
 
 // start prepares a read, and returns false if the senders require gather.
 func (r *windowReader) start(s *seriesReader, dst *model.Columns, w *model.Windows, senders []*selected) bool {
-	r.s, r.dst, r.senders, r.plans = s, dst, senders, r.plans[:0]
+	r.s = s
+	r.dst = dst
+	r.senders = append(r.room[:0], senders...)
+	r.plans = r.plans[:0]
 	r.starts = w.Starts
 	r.preceding = math.MaxInt64
 	if slices.ContainsFunc(senders, func(x *selected) bool { return !x.canCheckStarts(w.Starts) }) {
@@ -139,6 +143,7 @@ func (r *windowReader) start(s *seriesReader, dst *model.Columns, w *model.Windo
 func (r *windowReader) clear() {
 	clear(r.parts)
 	clear(r.plans)
+	clear(r.room[:])
 	r.intervals.senders = nil
 	r.s, r.dst, r.senders, r.rollups.part = nil, nil, nil, nil
 	r.reducer.Release()

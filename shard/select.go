@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/block"
-	"github.com/strandline-db/strandline/shard/index"
 	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -27,7 +26,7 @@ type querier struct {
 	// readers is not part of Selection, because a sync.Pool keeps the enclosing struct alive for several
 	// garbage collections.
 	readers     readerPool
-	batches     headBatches
+	batches     seriesPools
 	deleteCache atomic.Pointer[deleteCache]
 
 	usageBytes   tierSummaries[int64]    // see Shard.Usage
@@ -98,7 +97,7 @@ type Selection struct {
 	snapshotLimit  *SnapshotLimit    // may be nil
 	packed         serieskeys.Packed // the keys of the head's series
 	repeated       bool              // see model.SelectRequest.Repeated
-	batches        []*headBatch      // to be recycled
+	batches        seriesBatches     // to be recycled
 	limited        bool              // see model.SelectRequest.Limited
 	writtenAfter   uint64            // if not 0, blocks that have no later log entry are skipped
 }
@@ -254,7 +253,7 @@ func (sel *Selection) findInBlocks(ctx context.Context) error {
 func (sel *Selection) searchBlocks(ctx context.Context, fn func(b *liveBlock, ords []uint32) error) error {
 	return sel.eachBlock(ctx, func(b *liveBlock) error {
 		return sel.readIndex(ctx, b, func() error {
-			ords, err := index.Select(index.Cancelable(ctx, b.r.WithContext(ctx)), sel.matchers)
+			ords, err := b.r.WithContext(ctx).Select(sel.matchers)
 			if err != nil || len(ords) == 0 {
 				return err
 			}
@@ -370,10 +369,13 @@ type filling struct {
 	wanted int // number of series that are wanted
 }
 
+// inlineBlockParts is the number of blocks for which a series needs no further allocation.
+const inlineBlockParts = 2
+
 // blockSeries is a series together with the memory for its first blocks.
 type blockSeries struct {
 	selected
-	parts [2]blockPart
+	parts [inlineBlockParts]blockPart
 }
 
 // reserve makes room for n more series.
@@ -447,7 +449,7 @@ func (f *filling) addHead(taken []*selected) {
 // add adds the current series of a scan. At most left more series follow in the same block.
 func (f *filling) add(scan *block.Scan, left int) *selected {
 	if len(f.room) == 0 {
-		f.room = make([]blockSeries, min(left+1, len(f.all)+4, 192))
+		f.room = f.sel.newBlockSeries(min(left+1, len(f.all)+4, pooledBatch))
 	}
 	x := &f.room[0]
 	x.key, x.hash, x.sel, x.blocks = scan.KeepKey(), scan.Hash, f.sel, x.parts[:0]

@@ -2,13 +2,40 @@ package shard
 
 import "sync"
 
-// pooledBatch is the number of series that a selection copies at a time if it recycles their memory.
+// pooledBatch is the number of series in one allocation that can be recycled.
 const pooledBatch = 64
 
-type headBatch [pooledBatch]headSeries
+// batchPool is a pool of zeroed batches of series.
+type batchPool[T any] struct{ pool sync.Pool }
 
-// headBatches is a pool of zeroed batches.
-type headBatches struct{ pool sync.Pool }
+// seriesPools has the batches that the selections of a shard have recycled.
+type seriesPools struct {
+	head   batchPool[headSeries]
+	blocks batchPool[blockSeries]
+}
+
+// seriesBatches has the batches that a selection has taken from the pools.
+type seriesBatches struct {
+	head   []*[pooledBatch]headSeries
+	blocks []*[pooledBatch]blockSeries
+}
+
+// get returns a batch, and appends it to taken.
+func (p *batchPool[T]) get(taken *[]*[pooledBatch]T) []T {
+	batch, ok := p.pool.Get().(*[pooledBatch]T)
+	if !ok {
+		batch = new([pooledBatch]T)
+	}
+	*taken = append(*taken, batch)
+	return batch[:]
+}
+
+func (p *batchPool[T]) putAll(batches []*[pooledBatch]T) {
+	for _, batch := range batches {
+		clear(batch[:])
+		p.pool.Put(batch)
+	}
+}
 
 // recycles reports whether the memory of the series is reused after Close. A divided selection must not retain its series
 // until then.
@@ -19,25 +46,25 @@ func (sel *Selection) newHeadSeries(n int) []headSeries {
 	if !sel.recycles() || n != pooledBatch {
 		return make([]headSeries, n)
 	}
-
-	batch, ok := sel.q.batches.pool.Get().(*headBatch)
-	if !ok {
-		batch = new(headBatch)
-	}
-	sel.batches = append(sel.batches, batch)
-	return batch[:]
+	return sel.q.batches.head.get(&sel.batches.head)
 }
 
-// recycle returns the memory of the series to the pool. Reads from the object store can outlive the selection, and
+// newBlockSeries returns zeroed memory for n series.
+func (sel *Selection) newBlockSeries(n int) []blockSeries {
+	if !sel.recycles() || n != pooledBatch {
+		return make([]blockSeries, n)
+	}
+	return sel.q.batches.blocks.get(&sel.batches.blocks)
+}
+
+// recycle returns the memory of the series to the pools. Reads from the object store can outlive the selection, and
 // may still use them.
 func (sel *Selection) recycle() {
 	if sel.requests != nil {
 		return
 	}
 
-	for _, batch := range sel.batches {
-		clear(batch[:])
-		sel.q.batches.pool.Put(batch)
-	}
-	sel.batches = nil
+	sel.q.batches.head.putAll(sel.batches.head)
+	sel.q.batches.blocks.putAll(sel.batches.blocks)
+	sel.batches = seriesBatches{}
 }

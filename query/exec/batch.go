@@ -120,7 +120,8 @@ func (t *team) compute(ctx context.Context, all []series, in batchInput) (n int,
 		}
 		return nil
 	})
-	return min(tasks*stride, len(all)), err
+	t.computed = min(tasks*stride, len(all))
+	return t.computed, err
 }
 
 // computeSeries evaluates s, which is series i of the batch, and adds it to the load of r.
@@ -140,7 +141,15 @@ func (t *team) computeSeries(ctx context.Context, r *reading, in *batchInput, i 
 			in.finished(r, s)
 		}
 	}
-	t.ev.yield(r, seriesWork+len(s.vals)+len(r.win.t)+int(r.cols.Bytes))
+
+	work := seriesWork + len(s.vals) + len(r.win.t) + int(r.cols.Bytes)
+	r.batchWork += work
+	t.ev.yield(r, work)
+	if work > yieldWork { // The other series of the task may be as expensive.
+		if err := done(ctx); err != nil {
+			return err
+		}
+	}
 
 	points := len(s.vals)
 	if s.hists != nil {

@@ -82,6 +82,7 @@ func (m *Memory) keep(r *reading, usedBytes int64, cores int) {
 	r.kernel = nil
 	r.arena = r.arena[:0]
 	r.load = 0
+	r.batchWork = 0
 	r.samples = nil
 	r.read = nil
 	r.memory = budget.Meter{}

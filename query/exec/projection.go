@@ -122,7 +122,7 @@ func (d *derivation) Key() []byte {
 }
 
 // Labels implements labelSource.
-func (d *derivation) Labels() labels.Labels { return model.KeyLabels(d.Key()) }
+func (d *derivation) Labels() labels.Labels { return model.NewKeyCursor(d.Key()).Labels() }
 
 const (
 	// derivationsPerSeries limits the derivations of an evaluation, which all stay in memory until it ends. The

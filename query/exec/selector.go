@@ -97,6 +97,8 @@ type reading struct {
 	arena []float64
 	load  int
 	work  int // since the last yield
+	// batchWork is the work for the current batch, in samples and steps.
+	batchWork int
 	// samples and read have an element per step if the tally counts per step, and otherwise one.
 	samples, read []int64
 	// lastSamples and lastRead are those of the previous series, if counted is set.
@@ -202,7 +204,7 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 				return nil, err
 			}
 		}
-		size := min(len(s.sel.list), maxBatchSeries)
+		size := s.batchSize()
 		if cap(s.out) < size {
 			s.out = s.ev.pools.series.get(1 << bits.Len(uint(size-1)))
 		}
@@ -256,8 +258,26 @@ func (s *selector) small() bool {
 const maxStride = 16
 
 // stride returns the number of series that a worker takes at a time. Cheap series would otherwise spend most of their
-// time waiting for memory, and for the counters that the workers share.
-func (s *selector) stride() int { return int(max(1, min(maxStride, smallWork/s.seriesCost()))) }
+// time waiting for memory, and for the counters that the workers share. Short-lived series are much cheaper than the
+// estimate, so it applies only to the first batch.
+func (s *selector) stride() int {
+	cost := s.team.seriesWork()
+	if cost == 0 {
+		cost = s.seriesCost()
+	}
+	return int(max(1, min(maxStride, smallWork/cost)))
+}
+
+// batchSize returns the maximum number of series in the next batch. The first batch is small if it may show that series
+// are cheap.
+func (s *selector) batchSize() int {
+	size := min(len(s.sel.list), maxBatchSeries)
+	trial := tasksPerWorker * maxStride * s.ev.workers
+	if s.team.seriesWork() == 0 && s.stride() < maxStride && size > 2*trial {
+		return trial
+	}
+	return size
+}
 
 // prefetch prepares the CPU cache for reading the series of the batch in [from, to).
 func (s *selector) prefetch(r *reading, from, to int) {

@@ -76,7 +76,7 @@ func (s *series) labels() labels.Labels {
 	case s.src != nil:
 		s.lbls, s.set = s.src.Labels(), true
 	default:
-		s.lbls, s.set = model.KeyLabels(s.key), true
+		s.lbls, s.set = model.NewKeyCursor(s.key).Labels(), true
 	}
 	if s.nameless {
 		s.relabel(s.lbls.DropReserved(schema.IsMetadataLabel))

@@ -17,6 +17,7 @@ type team struct {
 	// prepare is called for a reading that is new to the team, and again when its buffers have been discarded. It is optional.
 	prepare  func(*reading)
 	readings []*reading // by the index of the worker; nil until that has had a task
+	computed int        // number of series in the latest batch
 }
 
 // newTeam returns a team of at most size workers, each of which computes series of up to the given number of steps. Their
@@ -62,11 +63,25 @@ func (t *team) beginBatch() {
 	for r := range t.each {
 		r.arena = r.arena[:0]
 		r.load = 0
+		r.batchWork = 0
 		r.results.ReleaseTo(0)
 		if r.kernel == nil { // The buffers have been discarded.
 			r.memory.ReleaseTo(0)
 		}
 	}
+}
+
+// seriesWork returns the mean work for a series of the latest batch, in samples and steps, or 0 before the first batch.
+func (t *team) seriesWork() int64 {
+	if t.computed == 0 {
+		return 0
+	}
+
+	work := 0
+	for r := range t.each {
+		work += r.batchWork
+	}
+	return int64(work / t.computed)
 }
 
 // discard frees the buffers of a worker. Its statistics remain, and so do the charges for its part of the current batch.
@@ -76,7 +91,7 @@ func (t *team) discard(index int) {
 		return
 	}
 	r.memory.ReleaseTo(int64(r.arenaBytes()))
-	*r = reading{samples: r.samples, read: r.read, sources: r.sources, memory: r.memory, results: r.results}
+	*r = reading{samples: r.samples, read: r.read, sources: r.sources, batchWork: r.batchWork, memory: r.memory, results: r.results}
 }
 
 // close ends the charges of the workers, and keeps their memory for other queries. A nil team has none.

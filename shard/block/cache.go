@@ -2,6 +2,7 @@ package block
 
 import (
 	"context"
+	"math/bits"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -39,6 +40,12 @@ type cacheKey struct {
 	off   int64
 }
 
+// hash mixes the fields of a key.
+func (k cacheKey) hash() uint64 {
+	hi, lo := bits.Mul64(k.owner<<32^uint64(k.off), 0x9e3779b97f4a7c15) // 2^64 divided by the golden ratio
+	return hi ^ lo
+}
+
 const (
 	// derivedOwner and filterOwner own the entries that belong to no file.
 	derivedOwner = 1 << 63
@@ -56,9 +63,10 @@ const (
 	chunkPagePart
 	seriesPagePart
 	timestampPagePart
-	spansPart   // by series page
-	matchesPart // by a hash of the matcher
-	namesPart   // by a hash of the matchers
+	spansPart     // by series page
+	matchesPart   // by a hash of the matcher
+	namesPart     // by a hash of the matchers
+	selectionPart // by a hash of the matchers
 	parts
 )
 

@@ -38,8 +38,9 @@ func (p *chunkPage) release(c *Cache) {
 	p.mu.data = nil
 }
 
-// chunkSlots refer to the cached chunk pages of a block. There are only a few, so that reading a whole block
-// does not flush the cache.
+// chunkSlots refer to the chunk pages of a block that are being read, which are found without a lock. A page that loses its
+// slot stays in the cache only if it is read repeatedly, and only while nothing else needs the memory. Reading a whole block
+// therefore does not flush the cache.
 type chunkSlots struct {
 	pages   [4]atomic.Pointer[chunkPage]
 	numbers [4]atomic.Uint32 // of the pages; a hint that saves CPU cache misses
@@ -72,6 +73,14 @@ func (r *Reader) appendStoredChunk(dst []byte, m *ChunkMeta) ([]byte, error) {
 			}
 		}
 	}
+
+	if p, ok := r.cache.peek(r.partKey(chunkPagePart, int(m.page))).(*chunkPage); ok {
+		if b := p.appendChunk(dst, m); b != nil {
+			r.assignSlot(p)
+			return b, nil
+		}
+	}
+
 	p, err := r.readChunkPage(int(m.page))
 	if err != nil {
 		return nil, err
@@ -80,16 +89,31 @@ func (r *Reader) appendStoredChunk(dst []byte, m *ChunkMeta) ([]byte, error) {
 	if dst == nil {
 		return nil, r.corruptPage(chunkTablePart, int(m.page), errFormat)
 	}
-	if !r.cache.put(&p.entry) {
-		return dst, nil
-	}
-	slot := r.chunks.next.Add(1) % uint32(len(r.chunks.pages))
-	oldest := r.chunks.pages[slot].Swap(p)
-	r.chunks.numbers[slot].Store(p.number)
-	if oldest != nil {
-		r.cache.remove(&oldest.entry)
+	if r.cache.put(&p.entry) {
+		r.assignSlot(p)
 	}
 	return dst, nil
+}
+
+// assignSlot gives a cached page the oldest slot.
+func (r *Reader) assignSlot(p *chunkPage) {
+	slot := r.chunks.next.Add(1) % uint32(len(r.chunks.pages))
+	displaced := r.chunks.pages[slot].Swap(p)
+	r.chunks.numbers[slot].Store(p.number)
+
+	switch {
+	case displaced == nil || displaced == p:
+	case r.isReread(displaced):
+		r.cache.demote(&displaced.entry)
+	default:
+		r.cache.remove(&displaced.entry)
+	}
+}
+
+// isReread records that a page was read, and reports whether a query has read it before. The pages of a tiered block have
+// their own cache.
+func (r *Reader) isReread(p *chunkPage) bool {
+	return !r.Tiered() && indexClassOf(r.f.ctx) != sequentialClass && r.cache.Repeated(p.entry.key.hash())
 }
 
 func (r *Reader) readChunkPage(n int) (*chunkPage, error) {

@@ -77,6 +77,7 @@ func TestOpenBlocksKeepNothingOutsideTheCache(t *testing.T) {
 	for _, r := range readers {
 		require.NoError(t, r.Close())
 	}
+	cache.removeOwner(filterOwner) // It belongs to no block.
 	require.Zero(t, cache.Stats().Bytes, "cached bytes of closed blocks")
 }
 
@@ -99,6 +100,7 @@ func TestScanReadsEachPageOnce(t *testing.T) {
 			}
 		}
 		require.EqualValues(t, 1+len(in)/seriesPerPage+r.chunkPageCount, fsys.Ops()-before, "reads with a cache of %d bytes", size)
+		cache.removeOwner(filterOwner) // Its size is constant.
 		require.Less(t, cache.Stats().Bytes, int64(5*pageBufferSize), "bytes that the scan left in the cache")
 		require.NoError(t, r.Close())
 	}

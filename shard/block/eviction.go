@@ -111,9 +111,23 @@ func (c *Cache) putSpare(entries []*cacheEntry) {
 	c.evictLocked()
 	for _, e := range added {
 		c.linkLocked(e)
-		c.mu.queues[e.class].MoveToFront(e.element)
-		e.queued = 0
+		c.demoteLocked(e)
 	}
+}
+
+// demote makes an entry the next to be evicted, unless it is used before then or is no longer in the cache.
+func (c *Cache) demote(e *cacheEntry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e.element != nil {
+		c.demoteLocked(e)
+	}
+}
+
+func (c *Cache) demoteLocked(e *cacheEntry) {
+	c.mu.queues[e.class].MoveToFront(e.element)
+	e.queued = 0
+	e.used.Store(false)
 }
 
 // remove evicts an entry if it is still in the cache.

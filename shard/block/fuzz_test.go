@@ -72,10 +72,10 @@ func FuzzSeriesPage(f *testing.F) {
 			if HashKey(key) != e.hash {
 				t.Fatalf("series %d has the wrong key %q", i, key)
 			}
-			if _, _, ok := p.chunks(uint32(i), nil, false); !ok {
+			if _, _, ok := decodeList(p.list(uint32(i)), nil, false); !ok {
 				t.Fatalf("the chunk list of series %d was accepted, but is malformed", i)
 			}
-			p.chunks(uint32(i), nil, true)
+			decodeList(p.list(uint32(i)), nil, true)
 		}
 	})
 }

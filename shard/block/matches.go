@@ -17,22 +17,82 @@ type matchResult[T any] struct {
 	items    []T
 }
 
+// usualMatcherBytes is enough to encode the matchers of most selectors.
+const usualMatcherBytes = 512
+
+// appendMatchers appends an encoding that identifies a list of matchers.
+func appendMatchers(dst []byte, ms []*labels.Matcher) []byte {
+	for _, m := range ms {
+		dst = model.AppendKeyLabel(append(dst, byte(m.Type)), m.Name, m.Value)
+	}
+	return dst
+}
+
+// matchKey returns the cache key for the result of encoded matchers.
+func (r *Reader) matchKey(kind part, encoded []byte) cacheKey {
+	return r.partKey(kind, int(uint(HashKey(encoded))>>8)) // leaves bits for the kind
+}
+
+// findMatch returns the cached result of encoded matchers.
+func findMatch[T any](r *Reader, key cacheKey, encoded []byte) (items []T, found bool) {
+	result, ok := r.cache.get(key).(*matchResult[T])
+	if !ok || result.matchers != string(encoded) {
+		return nil, false
+	}
+	return result.items, true
+}
+
+// storeMatch caches the result of encoded matchers. size is the memory of the items in bytes.
+func storeMatch[T any](r *Reader, key cacheKey, encoded []byte, items []T, size int) {
+	result := &matchResult[T]{string(encoded), items}
+	r.cache.put(newEntry(indexClass, key, result, int(unsafe.Sizeof(*result))+len(encoded)+size))
+}
+
+// maxCachedSelection is the number of series above which reading them takes so long that the search does not matter.
+const maxCachedSelection = 256
+
+// Select returns the ordinals of the series that all matchers accept, sorted. The slice is the caller's.
+//
+// Dashboards repeat selectors with many matchers and few series, which spend much of their time searching each block.
+// Their results are cached from the second search on.
+func (r *Reader) Select(ms []*labels.Matcher) ([]uint32, error) {
+	if len(ms) < 2 {
+		return r.search(ms)
+	}
+
+	encoded := appendMatchers(make([]byte, 0, usualMatcherBytes), ms)
+	key := r.matchKey(selectionPart, encoded)
+	if ords, found := findMatch[uint32](r, key, encoded); found {
+		return slices.Clone(ords), nil
+	}
+
+	ords, err := r.search(ms)
+	isSmall := len(ords) <= maxCachedSelection && len(encoded) <= usualMatcherBytes
+	if err == nil && isSmall && r.cache.Repeated(key.hash()) {
+		storeMatch(r, key, encoded, slices.Clone(ords), 4*len(ords))
+	}
+	return ords, err
+}
+
+// search is Select without the cache of selections.
+func (r *Reader) search(ms []*labels.Matcher) ([]uint32, error) {
+	// Only this copy of the reader is on the heap, so a cached selection need not allocate one.
+	return index.Select(index.Cancelable(r.f.ctx, r.WithPlan(r.f.ctx, r.plan)), ms)
+}
+
 // cachedMatch returns the cached result of matchers. Otherwise it calls compute.
 func cachedMatch[T any](r *Reader, kind part, ms []*labels.Matcher, compute func() (_ []T, size int, _ error)) ([]T, error) {
-	encoded := make([]byte, 0, 256)
-	for _, m := range ms {
-		encoded = model.AppendKeyLabel(append(encoded, byte(m.Type)), m.Name, m.Value)
+	encoded := appendMatchers(make([]byte, 0, usualMatcherBytes), ms)
+	key := r.matchKey(kind, encoded)
+	if items, found := findMatch[T](r, key, encoded); found {
+		return items, nil
 	}
-	key := r.partKey(kind, int(uint(HashKey(encoded))>>8)) // leaves bits for the kind
-	if result, ok := r.cache.get(key).(*matchResult[T]); ok && result.matchers == string(encoded) {
-		return result.items, nil
-	}
+
 	items, size, err := compute()
 	if err != nil {
 		return nil, err
 	}
-	result := &matchResult[T]{string(encoded), items}
-	r.cache.put(newEntry(indexClass, key, result, int(unsafe.Sizeof(*result))+len(encoded)+size))
+	storeMatch(r, key, encoded, items, size)
 	return items, nil
 }
 

@@ -77,3 +77,37 @@ func TestAmongSkipsOtherValues(t *testing.T) {
 		require.Equal(t, slices.Compact(want), got)
 	}
 }
+
+func TestRepeatedSelectionsAreCached(t *testing.T) {
+	in := benchFleet()[:2000]
+	fsys := vfs.NewMem()
+	writeBlock(t, fsys, "b", 0, in)
+	uncached := openBlock(t, fsys, "b")
+	r, err := NewCache(32<<20).Open(fsys, "b")
+	require.NoError(t, err)
+	defer r.Close()
+
+	// The selectors differ only in the type or the value of one matcher.
+	name := labels.MustNewMatcher(labels.MatchEqual, "__name__", in[70].labels.Get("__name__"))
+	instance := in[70].labels.Get("instance")
+	for _, m := range []*labels.Matcher{
+		labels.MustNewMatcher(labels.MatchEqual, "instance", instance),
+		labels.MustNewMatcher(labels.MatchNotEqual, "instance", instance),
+		labels.MustNewMatcher(labels.MatchEqual, "instance", "none"),
+	} {
+		ms := []*labels.Matcher{name, m}
+		want, err := index.Select(uncached, ms)
+		require.NoError(t, err)
+
+		var before CacheStats
+		for range 4 {
+			before = r.cache.Stats()
+			ords, err := r.Select(ms)
+			require.NoError(t, err)
+			require.True(t, slices.Equal(want, ords), m)
+			clear(ords) // The caller owns them.
+		}
+		before.Hits++
+		require.Equal(t, before, r.cache.Stats(), "the repetition of %s", m)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -37,4 +39,36 @@ func TestReleasePages(t *testing.T) {
 			t.Errorf("%d pages are cached after series %d, want %d", cached, ord, want)
 		}
 	}
+}
+
+// TestRepeatedReadsKeepPagesInSpareMemory reads one series in each of many pages, as a selective dashboard query does.
+func TestRepeatedReadsKeepPagesInSpareMemory(t *testing.T) {
+	const cacheBytes = 32 << 20
+	fsys := vfs.NewFault(vfs.NewMem(), func(vfs.Op) error { return nil })
+	in := benchFleet()[:30*seriesPerPage]
+	writeBlock(t, fsys, "b", 0, in)
+	r, err := NewCache(cacheBytes).Open(fsys, "b")
+	require.NoError(t, err)
+	defer r.Close()
+
+	countReads := func() int64 {
+		before := fsys.Ops()
+		scan := r.CachedScan()
+		for ord := 0; ord < len(in); ord += 100 {
+			readSeries(t, r, scan, ord, &in[ord])
+		}
+		return int64(fsys.Ops() - before)
+	}
+	countReads()
+	require.Positive(t, countReads(), "a single read must not leave its pages in the cache")
+	countReads()
+	require.Zero(t, countReads())
+
+	// The index is older than the chunk pages, but they are evicted first.
+	queues := &r.cache.mu.queues
+	indexBytes, chunkBytes := queues[indexClass].bytes, queues[chunkClass].bytes
+	r.cache.reserve = 0
+	r.cache.Resize(r.cache.Stats().Bytes - 1)
+	require.Equal(t, indexBytes, queues[indexClass].bytes)
+	require.Less(t, queues[chunkClass].bytes, chunkBytes)
 }

@@ -6,14 +6,9 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/prometheus/prometheus/model/labels"
-
 	"github.com/strandline-db/strandline/shard/index"
 	"github.com/strandline-db/strandline/wal/varint"
 )
-
-// Select returns the ordinals of the matching series, ascending.
-func (r *Reader) Select(ms []*labels.Matcher) ([]uint32, error) { return index.Select(r, ms) }
 
 // MayHave returns false if no series has the label. It does no I/O, and returns true if the label names are not cached.
 func (r *Reader) MayHave(name string) bool {

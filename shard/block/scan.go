@@ -41,10 +41,28 @@ type Scan struct {
 const maxKeyBuffer = 16 << 10
 
 // ChunkList identifies the list of a series' chunks.
-type ChunkList struct{ ord uint32 }
+type ChunkList struct {
+	// page, if set, saves a lookup in the cache. It does not keep the page in memory once the cache has evicted it.
+	page   *handle[seriesPage]
+	ord    uint32
+	offset uint32 // in seriesPage.lists; valid if page is set
+}
+
+// Prefetch loads the start of the list into the CPU cache, if its page is in memory. The caller must use the result, or the
+// compiler removes the load.
+func (l ChunkList) Prefetch() byte {
+	if l.page == nil {
+		return 0
+	}
+	page := l.page.strong.Load()
+	if page == nil {
+		return 0
+	}
+	return page.lists[l.offset]
+}
 
 // ListOf returns the ChunkList of series ord.
-func ListOf(ord uint32) ChunkList { return ChunkList{ord} }
+func ListOf(ord uint32) ChunkList { return ChunkList{ord: ord} }
 
 // CountPages returns the number of series pages that contain the given ordinals, which must be sorted.
 func CountPages(ords []uint32) (pages int) {
@@ -80,7 +98,7 @@ func (s *Scan) Seek(ord uint32) error {
 
 // DecodeChunks sets No and Chunks after Locate or Peek.
 func (s *Scan) DecodeChunks() {
-	no, chunks, _ := s.page.chunks(s.List.ord, s.Chunks[:0], false) // seriesPage.decode has checked the list
+	no, chunks, _ := decodeList(s.page.list(s.List.ord), s.Chunks[:0], false) // seriesPage.decode has checked the list
 	s.No = no
 	s.Chunks = chunks
 }
@@ -142,7 +160,7 @@ func (s *Scan) Peek(ord uint32) error {
 	}
 	e := &s.page.series[ord%seriesPerPage]
 	s.Hash = e.hash
-	s.List = ChunkList{ord}
+	s.List = ChunkList{page: s.page.handle, ord: ord, offset: e.list}
 	s.Downsampled = e.downsampled
 	return nil
 }
@@ -228,13 +246,29 @@ func (s *Scan) KeepKey() string {
 
 // Chunks appends the chunks of a list that a Scan found to metas; stats: with their statistics.
 func (r *Reader) Chunks(l ChunkList, metas []ChunkMeta, stats bool) ([]ChunkMeta, error) {
-	page, _, err := r.seriesPage(l.ord, true)
+	list, err := r.encodedList(l)
 	if err != nil {
 		return metas, err
 	}
-	_, metas, ok := page.chunks(l.ord, metas, stats)
+
+	_, metas, ok := decodeList(list, metas, stats)
 	if !ok {
 		return metas, r.corruptPage(seriesTablePart, int(l.ord/seriesPerPage), errFormat)
 	}
 	return metas, nil
+}
+
+// encodedList returns the bytes that start with a list of chunks.
+func (r *Reader) encodedList(l ChunkList) ([]byte, error) {
+	if l.page != nil {
+		if page := l.page.value(); page != nil {
+			return page.lists[l.offset:], nil
+		}
+	}
+
+	page, _, err := r.seriesPage(l.ord, true)
+	if err != nil {
+		return nil, err
+	}
+	return page.list(l.ord), nil
 }

@@ -133,8 +133,12 @@ func (p *seriesPage) expandedKeys(create bool) []byte {
 
 func (p *seriesPage) has(ord uint32) bool { return ord-p.first < uint32(len(p.series)) }
 
-func (p *seriesPage) chunks(ord uint32, metas []ChunkMeta, stats bool) (no uint64, _ []ChunkMeta, ok bool) {
-	c := cursor{varint.Reader{B: p.lists[p.series[ord-p.first].list:]}}
+// list returns the bytes that start with the list of series ord.
+func (p *seriesPage) list(ord uint32) []byte { return p.lists[p.series[ord-p.first].list:] }
+
+// decodeList returns the number of a series, and appends its chunks to metas.
+func decodeList(list []byte, metas []ChunkMeta, stats bool) (no uint64, _ []ChunkMeta, ok bool) {
+	c := cursor{varint.Reader{B: list}}
 	no = c.Uvarint()
 	metas = c.chunks(metas, stats)
 	return no, metas, !c.Bad

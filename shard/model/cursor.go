@@ -73,26 +73,16 @@ func firstLabelSize(key []byte) int {
 	return len(key) - len(rest)
 }
 
-// Labels decodes the remaining labels, like LabelsOf.
-func (c KeyCursor) Labels() labels.Labels { return c.decode(false) }
-
-// decode returns the remaining labels, and sorts them if necessary.
-func (c KeyCursor) decode(unsorted bool) labels.Labels {
-	b := labels.NewScratchBuilder(16)
+// Labels decodes the remaining labels, like LabelsOf. They may be in any order.
+func (c KeyCursor) Labels() labels.Labels {
+	list := make([]labels.Label, 0, 24)
 	for {
-		label := c.Next()
-		name, value, _, ok := NextKeyLabel(KeyBytes(label))
+		name, value, _, ok := NextKeyLabel(KeyBytes(c.Next()))
 		if !ok {
-			break
+			return labels.New(list...)
 		}
-		b.Add(labelText(name), labelText(value))
-		unsorted = unsorted || len(name) > maxLabelText // Truncating a name can change its position.
+		list = append(list, labels.Label{Name: labelText(name), Value: labelText(value)})
 	}
-
-	if unsorted {
-		b.Sort()
-	}
-	return b.Labels()
 }
 
 // compareCursors orders the remaining labels of two cursors as CompareKeys does.

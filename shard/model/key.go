@@ -258,7 +258,7 @@ func LabelsOf(key string) labels.Labels { return NewKeyCursor(KeyBytes(key)).Lab
 
 // UnsortedKeyLabels is like KeyLabels, for a key whose labels are in any order, such as an
 // exemplar's.
-func UnsortedKeyLabels(key []byte) labels.Labels { return NewKeyCursor(bytes.Clone(key)).decode(true) }
+func UnsortedKeyLabels(key []byte) labels.Labels { return KeyLabels(key) }
 
 // KeyBytes converts a key to a byte slice without copying. The result must not be modified.
 func KeyBytes(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }
