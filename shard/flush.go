@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -134,13 +135,12 @@ func (fl *flusher) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 // frozenSource walks a cut. Series of one key (a number dropped and given anew)
 // follow each other and are read together.
 type frozenSource struct {
-	series  []frozenSeries
-	of      *FrozenHead
-	key     []byte
-	gone    deletes // of all series
-	at, to  int
-	fetched byte // keeps the compiler from leaving out what fetch reads
-	dec     chunk.Decoder
+	series []frozenSeries
+	of     *FrozenHead
+	key    []byte
+	gone   deletes // of all series
+	at, to int
+	dec    chunk.Decoder
 }
 
 func (f *frozenSource) next() ([]byte, uint32, bool) {
@@ -164,7 +164,8 @@ const fetchedAhead = 32
 // a short loop waits for many of them at once.
 func (f *frozenSource) fetch(some []frozenSeries) {
 	for _, x := range some {
-		f.fetched += f.of.keys.Prefetch(x.key) + byte(x.tail.Len()) + byte(x.to)
+		f.of.keys.Prefetch(x.key)
+		prefetch.Value(x.generation)
 	}
 	for _, x := range some {
 		x.prefetch()

@@ -1,58 +1,48 @@
 package shard
 
 import (
-	"runtime"
+	"unsafe"
 
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Prefetch implements model.Prefetcher. In the order of their labels, series are scattered in memory, and each has two
-// levels of pointers. No branch depends on the loads of a level, so their cache misses overlap.
-func (*selected) Prefetch(list []model.Series, w *model.Windows) {
-	var sum uint64
-	for _, s := range list {
+// Prefetch implements model.Prefetcher. In the order of their labels, series are scattered in memory, and so is the data
+// that they point to. Loading that requires the series, which an earlier call has therefore requested.
+func (*selected) Prefetch(next, later []model.Series, w *model.Windows) {
+	for _, s := range next {
 		if x, ok := s.(*selected); ok {
-			sum += x.touch()
+			x.prefetchData(w)
 		}
 	}
 
-	for _, s := range list {
+	// A series is usually the start of a headSeries or a blockSeries.
+	const size = max(unsafe.Sizeof(headSeries{}), unsafe.Sizeof(blockSeries{}))
+	for _, s := range later {
 		if x, ok := s.(*selected); ok {
-			sum += x.touchReferenced(w)
+			prefetch.Memory(unsafe.Pointer(x), size)
 		}
 	}
-	runtime.KeepAlive(sum) // Otherwise, the compiler removes the loads.
 }
 
-// touch loads each cache line of the series.
-func (x *selected) touch() uint64 { return uint64(len(x.key)+len(x.blocks)) + uint64(x.keySize) }
-
-// touchBytes loads each cache line of a string.
-func touchBytes(s string) (sum uint64) {
-	const line = 64
-	for i := len(s) - 1; i >= 0; i -= line {
-		sum += uint64(s[i] + s[0])
-	}
-	return sum
-}
-
-// touchReferenced loads the key, the first lists of chunks, and the samples of the head that the windows probably need.
-func (x *selected) touchReferenced(w *model.Windows) uint64 {
-	sum := touchBytes(x.key)
+// prefetchData prefetches the key, the first lists of chunks, and the samples of the head that the windows probably need.
+func (x *selected) prefetchData(w *model.Windows) {
 	if x.isPacked() {
-		sum += uint64(x.sel.packed.Prefetch(x.packed))
+		x.sel.packed.Prefetch(x.packed)
+	} else {
+		prefetch.String(x.key)
 	}
+
 	for i := range min(len(x.blocks), inlineBlockParts) {
-		sum += uint64(x.blocks[i].list.Prefetch())
+		x.blocks[i].list.Prefetch()
 	}
 
 	if len(x.heads) == 0 {
-		return sum
+		return
 	}
 	p := &x.heads[0]
 	needsOnlyLast := w.Need == model.NeedLast && p.hasLast && p.maxT <= w.First
 	if !needsOnlyLast {
 		p.prefetch()
 	}
-	return sum
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"runtime"
 	"slices"
 	"unsafe"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -35,7 +35,7 @@ func (x *selected) Fingerprint() uint64 { return x.hash }
 // KeyCursor implements model.CursorSeries.
 func (x *selected) KeyCursor() model.KeyCursor {
 	if !x.isPacked() {
-		runtime.KeepAlive(touchBytes(x.key)) // Each label has the position of the next, so their cache misses would not overlap.
+		prefetch.String(x.key) // Each label has the position of the next, so their cache misses would not overlap.
 		return model.NewKeyCursor(model.KeyBytes(x.key))
 	}
 	return x.sel.packed.Cursor(x.packed)

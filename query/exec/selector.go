@@ -98,7 +98,8 @@ type reading struct {
 	load  int
 	work  int // since the last yield
 	// batchWork is the work for the current batch, in samples and steps.
-	batchWork int
+	batchWork  int
+	prefetched int // index of the first series of the latest prefetch
 	// samples and read have an element per step if the tally counts per step, and otherwise one.
 	samples, read []int64
 	// lastSamples and lastRead are those of the previous series, if counted is set.
@@ -279,11 +280,16 @@ func (s *selector) batchSize() int {
 	return size
 }
 
-// prefetch prepares the CPU cache for reading the series of the batch in [from, to).
+// prefetch prepares the CPU cache for reading the series of the batch in [from, to). It assumes that the worker's next
+// series are as far from these as its previous ones.
 func (s *selector) prefetch(r *reading, from, to int) {
-	list := s.sel.list[from:to]
-	if stored, ok := list[0].(model.Prefetcher); ok {
-		stored.Prefetch(list, &r.windows)
+	list := s.sel.list
+	distance := max(to-from, from-r.prefetched)
+	r.prefetched = from
+
+	if stored, ok := list[from].(model.Prefetcher); ok {
+		later := list[min(from+distance, len(list)):min(to+distance, len(list))]
+		stored.Prefetch(list[from:to], later, &r.windows)
 	}
 }
 

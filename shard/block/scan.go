@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -48,17 +49,15 @@ type ChunkList struct {
 	offset uint32 // in seriesPage.lists; valid if page is set
 }
 
-// Prefetch loads the start of the list into the CPU cache, if its page is in memory. The caller must use the result, or the
-// compiler removes the load.
-func (l ChunkList) Prefetch() byte {
+// Prefetch starts loading the list into the CPU cache, if its page is in memory.
+func (l ChunkList) Prefetch() {
+	const usualBytes = 64
 	if l.page == nil {
-		return 0
+		return
 	}
-	page := l.page.strong.Load()
-	if page == nil {
-		return 0
+	if page := l.page.strong.Load(); page != nil {
+		prefetch.Head(page.lists[l.offset:], usualBytes)
 	}
-	return page.lists[l.offset]
 }
 
 // ListOf returns the ChunkList of series ord.

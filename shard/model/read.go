@@ -124,9 +124,10 @@ type Series interface {
 
 // Prefetcher is a Series that can prepare the CPU cache for reading several series in a row.
 type Prefetcher interface {
-	// Prefetch loads the memory that reading the windows of the series will touch first. It ignores series
-	// of other types, does no I/O, and has no other effect.
-	Prefetch(list []Series, w *Windows)
+	// Prefetch starts loading the memory that reading the windows of the series in next will use. later are
+	// the series that will probably be next in the following call. It ignores series of other types, does no
+	// I/O, and has no other effect.
+	Prefetch(next, later []Series, w *Windows)
 }
 
 // Columns holds samples of one series: floats and histograms, each in order of

@@ -4,11 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
-	"runtime"
 	"slices"
 	"sort"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 )
@@ -98,7 +98,7 @@ func (cs Chunks) first() (r record, rest Chunks, err error) {
 // from returns the list without the chunks that are followed by one that starts at or before t.
 func (cs Chunks) from(t int64) (Chunks, error) {
 	const lastChunk, earlierChunks = 256, 1024 // bytes to prefetch
-	prefetch(cs, lastChunk)
+	prefetch.Tail(cs, lastChunk)
 	for at := len(cs); at > 0; {
 		if at < trailerSize {
 			return nil, errTruncated
@@ -112,7 +112,7 @@ func (cs Chunks) from(t int64) (Chunks, error) {
 			return cs[at:], nil
 		}
 		if at+size == len(cs) {
-			prefetch(cs[:at], earlierChunks)
+			prefetch.Tail(cs[:at], earlierChunks)
 		}
 	}
 	return cs, nil
@@ -208,14 +208,4 @@ func (c *Finder) split(all Chunks) error {
 }
 
 // Prefetch loads the newest chunks into the CPU cache.
-func (cs Chunks) Prefetch() { prefetch(cs, 512) }
-
-// prefetch loads the end of a buffer into the CPU cache, so that the cache misses overlap.
-func prefetch(b []byte, size int) {
-	const line = 64
-	var sum byte
-	for i := len(b) - 1; i >= max(0, len(b)-size); i -= line {
-		sum += b[i]
-	}
-	runtime.KeepAlive(sum) // otherwise the compiler removes the loads
-}
+func (cs Chunks) Prefetch() { prefetch.Tail(cs, 512) }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
@@ -185,7 +186,7 @@ func (a *Tail) First() (t int64) {
 }
 
 // Prefetch loads the samples into the CPU cache.
-func (a *Tail) Prefetch() { prefetch(a.bytes(), int(a.len)) }
+func (a *Tail) Prefetch() { prefetch.Head(a.bytes(), int(a.len)) }
 
 // Read appends all samples to c.
 func (a *Tail) Read(c *model.Columns) {

@@ -7,6 +7,7 @@ import (
 	"math/bits"
 	"unsafe"
 
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 )
@@ -241,7 +242,8 @@ func (k *Packed) Append(dst []byte, ref Ref) []byte {
 	return dst
 }
 
-// Prefetch loads the start of a key into the CPU cache. The caller must store the result, or the compiler
-// removes the load.
-func (k *Packed) Prefetch(ref Ref) byte { return k.packed[ref] }
-
+// Prefetch starts loading a key into the CPU cache.
+func (k *Packed) Prefetch(ref Ref) {
+	const usualBytes = 32
+	prefetch.Head(k.packed[ref:], usualBytes)
+}
