@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -322,7 +323,9 @@ func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foun
 	}
 	sel.groupPairs(f.all)
 	series := make([]model.KeyedSeries, 0, len(f.all))
-	for _, x := range f.all {
+	for i, x := range f.all {
+		const ahead = 16
+		prefetch.Value(&f.all[min(i+ahead, len(f.all)-1)].hash)
 		if x.wanted && (len(sel.sender) == 0 || matchAll(x.Labels(), sel.sender)) {
 			series, sel.hash = append(series, x), combineHashes(sel.hash, x.hash)
 		}

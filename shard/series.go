@@ -371,11 +371,18 @@ func (s *series) appendParts(dst []headPart) []headPart {
 		return dst
 	}
 
-	dst = append(dst, headPart{store: s.active(), to: math.MaxUint64, last: s.lastV})
+	// Building the part elsewhere and copying it would take a tenth of the time of a large selection.
+	dst = append(dst, headPart{})
 	p := &dst[len(dst)-1]
-	p.hasLast = !s.hidden && s.lastT == p.maxT
-	if p.outOfOrder != nil || p.more != nil {
-		p.store = p.snapshot()
+	if s.layout == expandedLayout {
+		p.store = s.expansion().active.snapshot()
+	} else {
+		p.tail = s.tail
+		p.chunks = s.inlineChunks()
+		p.minT, p.maxT = s.activeRange()
 	}
+	p.to = math.MaxUint64
+	p.last = s.lastV
+	p.hasLast = !s.hidden && s.lastT == p.maxT
 	return dst
 }

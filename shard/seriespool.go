@@ -1,6 +1,10 @@
 package shard
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
+)
 
 // pooledBatch is the number of series in one allocation that can be recycled.
 const pooledBatch = 64
@@ -26,6 +30,7 @@ func (p *batchPool[T]) get(taken *[]*[pooledBatch]T) []T {
 	if !ok {
 		batch = new([pooledBatch]T)
 	}
+	prefetch.Value(batch)
 	*taken = append(*taken, batch)
 	return batch[:]
 }

@@ -349,7 +349,8 @@ func (s *selector) report() {
 // computes all steps before r.win.from.
 func (s *selector) read(r *reading, i int) error {
 	c, out := &r.cols, &s.out[i]
-	*out = series{src: s.sel.list[i]}
+	*out = series{}
+	out.src = s.sel.list[i]
 	r.win.src = out
 	r.win.from = 0
 	r.drainAt = batchSamples
