@@ -349,6 +349,7 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 	for len(x.parts) < len(s.of) {
 		x.parts = append(x.parts, &model.Columns{})
 	}
+	dst.NoExemplars = true
 	for i, of := range s.of {
 		x.parts[i].Reset()
 		x.parts[i].Context = dst.Context
@@ -357,6 +358,7 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 			return err
 		}
 		dst.Bytes += x.parts[i].Bytes
+		dst.NoExemplars = dst.NoExemplars && x.parts[i].NoExemplars
 	}
 	merged, had := x.parts[0], len(dst.T)
 	if len(s.of) > 1 {
@@ -415,6 +417,11 @@ func appendRange(dst, src *model.Columns, minT, maxT int64) {
 
 // LabelNames implements model.Reader.
 func (p *PairReader) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {
+	if req != nil && req.LabelLimit > 0 && req.LabelLimit < math.MaxInt { // The replica label may be among the first names.
+		req = new(*req)
+		req.LabelLimit++
+	}
+
 	names, err := p.Reader.LabelNames(ctx, req)
 	if err != nil || p.raw(req) {
 		return names, err

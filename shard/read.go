@@ -167,6 +167,7 @@ func (x *selected) read(dst *model.Columns, plan *block.Plan) error {
 		return err
 	}
 	dst.AddEstimates(0, c.Estimates)
+	dst.NoExemplars = len(r.ex) == 0
 	return r.appendHistograms(dst)
 }
 
@@ -178,6 +179,7 @@ func (x *selected) readBehind(dst *model.Columns, r *seriesReader) error {
 	had := len(dst.T)
 	appendFloats(dst, &r.m.cols)
 	dst.AddEstimates(had, r.m.cols.Estimates)
+	dst.NoExemplars = len(r.ex) == 0
 	return r.appendHistograms(dst)
 }
 

@@ -284,5 +284,6 @@ func (s *selected) Read(dst *model.Columns) error {
 		}
 	}
 	sort.Slice(dst.Hist, func(i, j int) bool { return dst.Hist[i].T < dst.Hist[j].T })
+	dst.NoExemplars = !slices.ContainsFunc(s.m.exemplars, func(e model.Exemplar) bool { return e.T >= s.req.MinT && e.T <= s.req.MaxT })
 	return nil
 }

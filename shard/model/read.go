@@ -60,6 +60,9 @@ type SelectRequest struct {
 	// series, with gaps between them, so the caller must use only the first Limit. All other methods
 	// ignore it.
 	Limit int
+	// LabelLimit, if positive, allows Reader.LabelNames and Reader.LabelValues to omit any name or value
+	// after the first LabelLimit. The caller must use only that many. All other methods ignore it.
+	LabelLimit int
 	// Narrowed lists the labels whose matchers the query engine has added to omit series that cannot
 	// affect its result. They do not count for Names.
 	Narrowed []string
@@ -89,7 +92,8 @@ func TooManySeries(limit int) error {
 
 // Equal reports whether another request asks for the same, with its matchers in the same order.
 func (r *SelectRequest) Equal(x *SelectRequest) bool {
-	return r.MinT == x.MinT && r.MaxT == x.MaxT && r.MaxSeries == x.MaxSeries && r.Limit == x.Limit && slices.Equal(r.Narrowed, x.Narrowed) &&
+	sameLimits := r.MaxSeries == x.MaxSeries && r.Limit == x.Limit && r.LabelLimit == x.LabelLimit
+	return r.MinT == x.MinT && r.MaxT == x.MaxT && sameLimits && slices.Equal(r.Narrowed, x.Narrowed) &&
 		slices.EqualFunc(r.Matchers, x.Matchers, func(a, b *labels.Matcher) bool {
 			return a.Type == b.Type && a.Name == b.Name && a.Value == b.Value
 		})
@@ -146,6 +150,8 @@ type Columns struct {
 	N []int32
 	// NoStaleMarkers reports that ReadWindows has removed all stale markers.
 	NoStaleMarkers bool
+	// NoExemplars reports that Read has found that the series has no exemplars in the range. If it is false, that is unknown.
+	NoExemplars bool
 	// Bytes is the size of the chunks and rollups that were decoded.
 	Bytes int64
 	// Summarized and RolledUp count the samples that were read from chunk statistics and from
@@ -183,6 +189,7 @@ func (c *Columns) Reset() {
 	c.Hist = c.Hist[:0]
 	c.Estimates = c.Estimates[:0]
 	c.NoStaleMarkers = false
+	c.NoExemplars = false
 	c.Bytes = 0
 	c.Summarized = 0
 	c.RolledUp = 0
