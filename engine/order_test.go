@@ -57,7 +57,7 @@ func TestOrders(t *testing.T) {
 	inOrder(everything)
 }
 
-// TestRepeatedSelections compares repeated selections, whose keys stay packed, with ordinary ones while series
+// TestRepeatedSelections compares repeated selections, which reuse memory and their order, with ordinary ones while series
 // appear, are flushed and leave the head.
 func TestRepeatedSelections(t *testing.T) {
 	f := newFixture(t, Options{Shards: 2})
@@ -127,4 +127,32 @@ func TestUpdateOrderReadsFewKeys(t *testing.T) {
 	got := updateOrder(sorted, all)
 	require.Less(t, calls, 150, "keys that were read to insert six series")
 	require.Equal(t, model.Order(all), got)
+}
+
+// TestSelectionsKeepKeysPacked checks that selecting, sorting and reading the series of the head allocates no key.
+func TestSelectionsKeepKeysPacked(t *testing.T) {
+	const series = 4000
+	f := newFixture(t, Options{Shards: 2})
+	f.append(pods("m", 0, series, start))
+
+	var c model.Columns
+	windows := &model.Windows{First: start.UnixMilli(), Width: 1, Count: 1, Need: model.NeedLast}
+	allocations := testing.AllocsPerRun(1, func() {
+		f.orders.resize(0) // so that the series are sorted again
+		req := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}
+		sel, err := f.Select(t.Context(), req)
+		require.NoError(t, err)
+		defer sel.Close()
+
+		require.Len(t, sel.Series, series)
+		for _, s := range sel.Series {
+			c.Reset()
+			cursor := model.KeyCursorOf(s)
+			err := s.(model.WindowedSeries).ReadWindows(&c, windows)
+			if err != nil || len(c.T) != 1 || cursor.Next() == "" {
+				t.Fatalf("%s has %d samples: %v", s.Labels(), len(c.T), err)
+			}
+		}
+	})
+	require.Less(t, allocations, float64(series/2))
 }

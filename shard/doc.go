@@ -45,8 +45,9 @@
 //
 //  1. [Shard.Select] takes a snapshot of the head (snapshot.go) and, atomically with it, a reference to
 //     the current list of blocks, called a view (view.go). Later changes do not affect the result.
-//  2. It searches the indexes of both and joins the matches by series (select.go). Very large
-//     selections are processed in batches (divide.go).
+//  2. It searches the indexes of both and joins the matches by the fingerprints of their keys (select.go).
+//     A series from the head keeps its label numbers, and gets a key only if that is requested. Very
+//     large selections are processed in batches (divide.go).
 //  3. Read decodes the chunks of a series, filters out deleted samples and merges the rest
 //     (read.go, merge.go).
 //  4. ReadWindows, which PromQL queries use, visits the chunks in time order instead, and returns

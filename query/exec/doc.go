@@ -24,7 +24,8 @@
 //
 // # Labels
 //
-// Nodes identify label sets by 64-bit fingerprints with a secret seed (projection.go). A [Prepared] maps the
+// Nodes read the labels of a stored series with a model.KeyCursor, so only the series in a result get strings. They
+// identify label sets by 64-bit fingerprints with a secret seed (projection.go). A [Prepared] maps the
 // fingerprint of each series to that of its group or signature, so a repeated query decodes only the labels of new
 // series. The labels of its intermediate results are derived only if something asks for them.
 //

@@ -10,7 +10,8 @@
 // An open block keeps only a summary of constant size. Its page tables, index pages, chunk pages and rollups
 // are loaded on demand into a [Cache] that all blocks of an engine share, and are evicted when the block is
 // closed. Series pages stay prefix-compressed there, and may omit the keys that no query has requested. An open
-// Scan holds one series page. The cache can also limit the number of open files.
+// Scan holds one series page. A block keeps the four chunk pages that were read last, and as many repeatedly read
+// ones as fit in the cache's spare memory. The cache can also limit the number of open files.
 //
 // Files are read with ReadAt instead of mmap, so a disk failure causes an error, not a signal. Every
 // section has a CRC32C that is verified each time the section is read from disk. Corruption is
