@@ -99,8 +99,11 @@ func readUvarint(b []byte) (u uint64, rest []byte, ok bool) {
 func appendZigzag(dst []byte, v int64) []byte { return binary.AppendUvarint(dst, zigzag(v)) }
 
 func readZigzag(b []byte) (int64, []byte, bool) {
-	u, rest, ok := readUvarint(b)
-	return unzigzag(u), rest, ok
+	u, next := varint.UvarintAt(b, 0)
+	if next > len(b) {
+		return 0, nil, false
+	}
+	return unzigzag(u), b[next:], true
 }
 
 // resize returns s with length n; what it holds is undefined.

@@ -3,6 +3,9 @@ package chunk
 import (
 	"math"
 	"slices"
+
+	"github.com/strandline-db/strandline/shard/internal/simd"
+	"github.com/strandline-db/strandline/wal/varint"
 )
 
 // Decoder expands chunks into columns. It is reusable scratch memory for one
@@ -131,7 +134,14 @@ func (d *Decoder) timestamps(b []byte, ts []int64) (out []int64, rest []byte, st
 	if !ok || n == 0 || n > MaxSamples || len(column) == 0 {
 		return nil, nil, false, ErrCorrupt
 	}
+
 	had, mode := len(ts), column[0]
+	if mode&^hasStarts == idSchedule {
+		out = slices.Grow(ts, int(n))[:had+int(n)]
+		rest, err = d.scheduledTimes(column[1:], out[had:])
+		return out, rest, mode&hasStarts != 0, err
+	}
+
 	if shared, size := d.Shared.find(b); shared != nil {
 		return append(ts, shared...), b[size:], mode&hasStarts != 0, nil
 	}
@@ -140,6 +150,19 @@ func (d *Decoder) timestamps(b []byte, ts []int64) (out []int64, rest []byte, st
 		d.Shared.add(b[:len(b)-len(rest)], out[had:])
 	}
 	return out, rest, mode&hasStarts != 0, err
+}
+
+// scheduledTimes is ints for timestamps without jitter. They are so common and so cheap to decode that the general
+// path, and a lookup in d.Shared, would take most of the time.
+func (d *Decoder) scheduledTimes(b []byte, dst []int64) (rest []byte, err error) {
+	first, at := varint.UvarintAt(b, 0)
+	interval, at := varint.UvarintAt(b, at)
+	if at > len(b) {
+		return nil, ErrCorrupt
+	}
+
+	simd.Ramp(dst, d.Base+unzigzag(first), unzigzag(interval)*scheduleUnit)
+	return b[at:], nil
 }
 
 // times decodes timestamps and start timestamps and returns what follows them.

@@ -1,6 +1,10 @@
 package chunk
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"github.com/strandline-db/strandline/wal/varint"
+)
 
 // A column of int64s (timestamps, start timestamps, scaled values, bit patterns of
 // floats, lengths of blobs) is a mode byte, its head, and residuals in layers.
@@ -205,20 +209,27 @@ func (e *Encoder) appendInts(dst []byte, p *intPlan, flag byte) []byte {
 
 // readIntHead decodes the fields between the mode byte and the residuals into h, and returns the rest of b.
 func readIntHead(h *intHead, t transform, mode byte, b []byte) (rest []byte, ok bool) {
-	*h = intHead{}
-	if h.first, b, ok = readZigzag(b); !ok {
-		return nil, false
-	}
+	first, at := varint.UvarintAt(b, 0)
+	*h = intHead{first: unzigzag(first)}
+
 	if mode&hasShift != 0 {
-		if len(b) == 0 || b[0] > 63 {
+		if at >= len(b) || b[at] > 63 {
 			return nil, false
 		}
-		h.shift, b = uint(b[0]), b[1:]
+		h.shift = uint(b[at])
+		at++
 	}
+
 	if t.hasBase() {
-		h.base, b, ok = readZigzag(b)
+		var base uint64
+		base, at = varint.UvarintAt(b, at)
+		h.base = unzigzag(base)
 	}
-	return b, ok
+
+	if at > len(b) {
+		return nil, false
+	}
+	return b[at:], true
 }
 
 // ints decodes the column after a mode byte into dst, which must not be empty, and returns the rest of b. base is added
