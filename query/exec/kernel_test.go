@@ -2,6 +2,7 @@ package exec
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 )
@@ -29,6 +30,21 @@ func TestSteps(t *testing.T) {
 				if !sameBits(whole[i], parts[i]) {
 					t.Fatalf("%s: step %d of %d, cut at %d: %x, want %x", name, i, n, cut, parts[i], whole[i])
 				}
+			}
+		}
+	}
+}
+
+//tier:basic,arm64
+func TestLocate(t *testing.T) {
+	r := rand.New(rand.NewPCG(9, 10))
+	for range 2000 {
+		w := scrapedWindows(r, make([]float64, r.IntN(150)))
+		for i := range w.when.n {
+			lo, _ := slices.BinarySearch(w.t, w.when.at(i)-w.width+1)
+			hi, _ := slices.BinarySearch(w.t, w.when.at(i)+1)
+			if int(w.lo[i]) != lo || int(w.hi[i]) != hi {
+				t.Fatalf("window %d of %+v in %v is %d:%d, want %d:%d", i, w.when, w.t, w.lo[i], w.hi[i], lo, hi)
 			}
 		}
 	}
