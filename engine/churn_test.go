@@ -35,7 +35,7 @@ func churn(t *testing.T, present int) {
 	const series, rollouts = fewEnded + 1, 10
 	f := newFixture(t, Options{Shards: 1})
 	f.append(pods("present", 0, present, start.Add(-time.Second)))
-	var most Stats
+	var peakMemory, peakTable [2]int64 // of each half, because labels are freed in batches
 	for step := range 2 * rollouts {
 		at, first := start.Add(time.Duration(step-3*rollouts)*5*time.Minute), step/2*series
 		f.append(pods("m", first, first+series, at))
@@ -47,12 +47,12 @@ func churn(t *testing.T, present int) {
 		if st.Series+st.Ended > 3*series+2 || step > 1 && st.Series <= 2*series || f.shards()[0].SeriesWith(commonmodel.MetricNameLabel, "lagging")+f.shards()[0].SeriesWith(commonmodel.MetricNameLabel, "present") != 1+present {
 			t.Fatalf("step %d: %d series are active, %d have ended", step, st.Series, st.Ended)
 		}
-		if step == rollouts-1 {
-			most = st
-		}
+		half := step / rollouts
+		peakMemory[half] = max(peakMemory[half], st.Memory.Total())
+		peakTable[half] = max(peakTable[half], st.TableBytes)
 	}
-	if st := f.Stats(); st.Memory.Total() > most.Memory.Total()*3/2 || st.TableBytes > most.TableBytes*3/2 {
-		t.Errorf("memory has grown from %+v to %+v, the table from %d to %d", most.Memory, st.Memory, most.TableBytes, st.TableBytes)
+	if peakMemory[1] > peakMemory[0]*5/4 || peakTable[1] > peakTable[0]*3/2 {
+		t.Errorf("memory has grown from %d to %d, the table from %d to %d", peakMemory[0], peakMemory[1], peakTable[0], peakTable[1])
 	}
 	f.close()
 	f.open()

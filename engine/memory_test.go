@@ -85,7 +85,7 @@ func TestFullNodeReclaimsMemoryOfFewInactiveSeries(t *testing.T) {
 func TestLargeTargetFillsSeriesBytes(t *testing.T) {
 	const limit = 2_000_000
 	f, b := newFixture(t, Options{SeriesBytes: limit}), &model.Batch{}
-	for i := range 12_000 {
+	for i := range 20_000 {
 		id := fmt.Sprintf("%0200d", i/50)
 		b.Add(labels.FromStrings("__name__", fmt.Sprint("container_", i%50), "id", id, "name", id[136:], "pod", id[160:],
 			"image", strings.Repeat("i", 80), "instance", "10.0.0.1:10250", "job", "kubelet", "namespace", "shop"), start, 1)

@@ -187,7 +187,7 @@ func (s *Shard) Changes(since uint64, req *model.ChangesRequest, c *model.Change
 
 // hasLabelLocked tells whether a series with samples within a time may have the label.
 func (q *querier) hasLabelLocked(name string, within model.TimeRange) bool {
-	if q.head.mu.postings.HasName(name) {
+	if q.head.mu.keys.HasName(name) {
 		return true
 	}
 	q.blocks.live.mu.Lock()

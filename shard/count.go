@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/shard/index"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // counted says how many active series each of some selectors has. Apply keeps it and never looks at it.
@@ -29,8 +28,8 @@ type Active struct {
 
 func (h *head) activeLocked() *Active {
 	a := &Active{Selectors: map[string]int{}}
-	_ = h.mu.postings.ValueNames("__name__", func(metric string) { // an index in memory has no errors
-		a.LargestMetric = max(a.LargestMetric, h.seriesWithLocked("__name__", metric))
+	_ = h.mu.keys.ValueNames("__name__", func(metric string) { // an index in memory has no errors
+		a.LargestMetric = max(a.LargestMetric, h.mu.keys.CountActive("__name__", metric))
 	})
 	for i, ms := range h.mu.counted.selectors {
 		a.Selectors[ms.String()] = h.mu.counted.series[i]
@@ -54,7 +53,7 @@ func (s *Shard) CountSelectors(selectors []Matchers) {
 	defer h.mu.Unlock()
 	h.mu.counted = counted{selectors, make([]int, len(selectors))}
 	for i, ms := range selectors {
-		ids, _ := index.Select(h.mu.postings, ms) // an index in memory has no errors
+		ids, _ := index.Select(h.mu.keys, ms) // an index in memory has no errors
 		for _, id := range ids {
 			if x := h.mu.byNo.get(id); x != nil && !x.historical {
 				h.mu.counted.series[i]++
@@ -74,12 +73,7 @@ func (s *Shard) SeriesOfSelector(i int) int {
 func (s *Shard) SeriesWith(name, value string) int {
 	s.head.mu.RLock()
 	defer s.head.mu.RUnlock()
-	return s.head.seriesWithLocked(name, value)
-}
-
-func (h *head) seriesWithLocked(name, value string) int {
-	var buf [128]byte
-	return h.mu.keys.CountActive(string(model.AppendKeyLabel(buf[:0], name, value)))
+	return s.head.mu.keys.CountActive(name, value)
 }
 
 // AddSeriesByValue adds to counts the active series that have each value of a label.
@@ -87,8 +81,8 @@ func (s *Shard) AddSeriesByValue(counts map[string]int, name string) {
 	h := s.head
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	_ = h.mu.postings.ValueNames(name, func(value string) { // an index in memory has no errors
-		if n := h.seriesWithLocked(name, value); n > 0 {
+	_ = h.mu.keys.ValueNames(name, func(value string) { // an index in memory has no errors
+		if n := h.mu.keys.CountActive(name, value); n > 0 {
 			counts[value] += n
 		}
 	})
@@ -98,7 +92,7 @@ func (s *Shard) AddSeriesByValue(counts map[string]int, name string) {
 func (s *Shard) AddSeriesByLabel(counts map[string]int) {
 	s.head.mu.RLock()
 	defer s.head.mu.RUnlock()
-	for name, n := range s.head.mu.postings.SeriesByName {
+	for name, n := range s.head.mu.keys.SeriesByName {
 		counts[name] += n
 	}
 }
@@ -115,7 +109,7 @@ func (h *head) memoryLocked() Memory {
 	return Memory{
 		Series:  h.mu.byNo.bytes + h.mu.byKey.Bytes(),
 		Labels:  h.mu.keys.Bytes(),
-		Index:   h.mu.postings.Bytes(),
+		Index:   h.mu.keys.IndexBytes(),
 		Samples: h.mem.bytes + h.mem.tails,
 	}
 }

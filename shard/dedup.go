@@ -466,6 +466,6 @@ func (q *querier) dueDedup(t int64, label string) (wanted, due bool) {
 	if h.mu.minT >= t {
 		return true, false
 	}
-	ids, err := h.mu.postings.Has(label)
+	ids, err := h.mu.keys.Has(label)
 	return true, err == nil && len(ids) > 0
 }

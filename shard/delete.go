@@ -147,7 +147,7 @@ func (h *head) deleteLocked(d *Delete) {
 	h.mu.deletes = h.mu.deletes.join(deletes{d})   // a repair may have brought it before
 	h.mu.changes.set(wholeBuckets(d.MinT, d.MaxT)) // of a pair it is chosen anew from what is left of one
 	for _, ms := range d.Series {
-		ids, _ := index.Select(h.mu.postings, ms) // an index in memory has no errors
+		ids, _ := index.Select(h.mu.keys, ms) // an index in memory has no errors
 		for _, id := range ids {
 			s := h.mu.byNo.seen(id)
 			if s.lastT >= d.MinT && s.lastT <= d.MaxT {

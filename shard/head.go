@@ -43,9 +43,8 @@ type head struct {
 		logState
 		byKey     serieshash.Table
 		byNo      numbers
-		gone      []uint32 // numbers of series to be purged when nobody looks
-		keys      serieskeys.Table
-		postings  *index.Mem
+		gone      []uint32          // numbers of series to be purged when nobody looks
+		keys      *serieskeys.Table // also the inverted index
 		nextNo    uint32
 		numbered  uint64 // grows with each series that gets or loses its number
 		tabled    uint64 // numbered, as the manifest's series table has it
@@ -91,7 +90,8 @@ type Counts struct {
 
 func newHead(symbols *Symbols) *head {
 	h := &head{seed: maphash.MakeSeed()}
-	h.mu.changes, h.mu.keys = newChanges(), serieskeys.NewTable(&symbols.labels)
+	h.mu.changes = newChanges()
+	h.mu.keys = serieskeys.NewTable(&symbols.labels)
 	h.clearLocked()
 	return h
 }
@@ -102,8 +102,8 @@ func (h *head) clearLocked() {
 	h.mu.written = newWriteHistory()
 	clear(h.mu.counted.series)
 	h.mu.history = HistoryUsage{}
-	h.mu.keys.Reset()
-	h.mu.postings, h.mu.gone = index.NewMem(), nil
+	h.mu.keys = h.mu.keys.Replace()
+	h.mu.gone = nil
 	h.snapshots.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.logState = logState{applied: h.mu.applied, cut: math.MinInt64}
@@ -273,10 +273,9 @@ func (h *head) insertLocked(no uint32, key []byte) *series {
 
 // numberLocked is insertLocked, but that the series is not found by its key yet.
 func (h *head) numberLocked(no uint32, key []byte) *series {
-	packed, labels := h.mu.keys.Add(key)
+	packed := h.mu.keys.Add(no, key, model.Fingerprint(key))
 	s := h.mu.byNo.put(newSeries(no, packed))
 	h.mu.counted.add(key, 1)
-	h.mu.postings.Add(no, labels...)
 	h.mu.nextNo = max(h.mu.nextNo, no+1)
 	h.mu.numbered++
 	return s
@@ -319,7 +318,9 @@ func (h *head) purgeLocked(numbers []uint32) {
 	}
 	numbers = index.SortSet(slices.Concat(numbers, h.mu.gone))
 	h.mu.gone = nil
+
 	gone := make([]uint32, 0, len(numbers))
+	keys := make([]serieskeys.Ref, 0, len(numbers))
 	for _, no := range numbers {
 		s := h.mu.byNo.seen(no)
 		if s == nil || !s.dropped || s.hasData() {
@@ -328,13 +329,12 @@ func (h *head) purgeLocked(numbers []uint32) {
 		if s.historical {
 			h.releaseHistoricalLocked(s)
 		}
-		h.mu.keys.Remove(s.key)
 		gone = append(gone, no)
+		keys = append(keys, s.key)
 	}
-	if len(gone) > 0 {
-		h.mu.byNo.forget(gone)
-		h.mu.postings.Remove(gone)
-	}
+	h.mu.byNo.forget(gone)
+	h.mu.keys.Remove(gone, keys)
+
 	if h.mu.keys.Sparse() && len(h.mu.watch.leaving)+len(h.snapshots.all) == 0 { // they refer to keys too
 		h.mu.keys.Compact(func(yield func(*serieskeys.Ref) bool) {
 			h.mu.byNo.allSeen(func(s *series) bool { return yield(&s.key) })

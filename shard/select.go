@@ -155,7 +155,7 @@ func (h Held) mayMatch(req *model.SelectRequest) bool {
 			return true
 		}
 	}
-	return !head.mu.postings.Excludes(req.Matchers)
+	return !head.mu.keys.Excludes(req.Matchers)
 }
 
 func (h Held) fix(reqs []*model.SelectRequest, samples bool) []*Selection {

@@ -21,7 +21,7 @@ type headSnapshot struct {
 	// The head's series at that instant. Those numbered from end were added later.
 	byNo     numbers
 	keys     serieskeys.Packed
-	postings *index.Mem // nil once it has been searched
+	postings *serieskeys.Table // nil once it has been searched
 	end      uint32
 	span     model.TimeRange        // of their samples
 	wanted   []uint32               // numbers of the matching series that have not been copied yet
@@ -48,7 +48,7 @@ type headSnapshots struct {
 
 // snapshotLocked opens a snapshot.
 func (h *head) snapshotLocked() *headSnapshot {
-	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.Packed, postings: h.mu.postings, end: h.mu.nextNo, span: h.spanLocked()}
+	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.Packed, postings: h.mu.keys, end: h.mu.nextNo, span: h.spanLocked()}
 	h.snapshots.Lock()
 	defer h.snapshots.Unlock()
 	h.snapshots.all = append(h.snapshots.all, l)

@@ -41,8 +41,7 @@ type tableEntry struct {
 func tableOf(fill func(add func(no uint32, key []byte))) *table {
 	keys, t := serieskeys.NewTable(&serieskeys.Symbols{}), &table{}
 	fill(func(no uint32, key []byte) {
-		at, _ := keys.Add(key)
-		t.entries = append(t.entries, tableEntry{no, at})
+		t.entries = append(t.entries, tableEntry{no, keys.Add(no, key, model.Fingerprint(key))})
 	})
 	t.keys = keys.Packed
 	return t

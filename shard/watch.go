@@ -195,7 +195,7 @@ func (w *Watch) name() (string, bool) {
 
 // markLocked marks the series that match a watch.
 func (h *head) markLocked(w *Watch) error {
-	ids, err := index.Select(h.mu.postings, w.matchers)
+	ids, err := index.Select(h.mu.keys, w.matchers)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,7 @@
 // Package index evaluates label matchers against an inverted index.
 //
 // [Select], [LabelNames] and [LabelValues] work on any [Source] of postings, which are sorted lists
-// of series IDs. [Mem] is the head's in-memory Source, and each block provides its own, so a matcher
+// of series IDs. The head and each block provide their own, so a matcher
 // has the same meaning wherever a series is stored.
 //
 // # Matcher semantics
@@ -11,13 +11,11 @@
 //
 // # Memory and concurrency
 //
-// A Mem retains the strings passed to Add and does not copy them. It has no lock: Add and Remove
-// require exclusive access, and all other methods may run concurrently. The caller owns the slices
-// that Select, LabelNames and LabelValues return. Slices that a Source returns are never modified.
+// The caller owns the slices that Select, LabelNames and LabelValues return. They never modify the
+// slices of a Source whose postings are not compressed.
 //
-// Postings are plain sorted slices. Each label of a series uses four bytes plus spare capacity,
-// or 3.2 MB for 100,000 series with 8 labels. Roaring bitmaps would shrink only long, dense lists,
-// and would enlarge the short lists, which are the majority.
+// The postings of the head are compressed (see shard/internal/postings). Select intersects them without
+// decoding more than it needs.
 //
 // The package performs no I/O and starts no goroutines.
 //

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/shard/internal/postings"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -26,7 +27,7 @@ func TestExcludes(t *testing.T) {
 	empty, excluded := 0, 0
 	for range 3000 {
 		var matchers []*labels.Matcher
-		for range rng.IntN(usualMatchers + 4) {
+		for range rng.IntN(postings.UsualLists + 4) {
 			name := rng.IntN(len(names))
 			kind := []labels.MatchType{labels.MatchNotEqual, labels.MatchEqual}[min(1, rng.IntN(6))]
 			matchers = append(matchers, labels.MustNewMatcher(kind, names[name], value(name)))

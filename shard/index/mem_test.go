@@ -1,33 +1,10 @@
 package index
 
 import (
-	"runtime"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
 )
-
-// TestMemoryOfAFleet holds the index of 100,000 series of 8 labels to its budget.
-// Heap bytes are counted, not estimated; the keys are the caller's.
-func TestMemoryOfAFleet(t *testing.T) {
-	keys := fleetKeys(100_000)
-	var before, after runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&before)
-	m := NewMem()
-	for i, k := range keys {
-		m.Add(uint32(i+1), k)
-	}
-	runtime.GC()
-	runtime.ReadMemStats(&after)
-	used := int64(after.HeapAlloc) - int64(before.HeapAlloc)
-	t.Logf("%.1f MB", float64(used)/1e6)
-	if used > 15e6 {
-		t.Errorf("the index takes %.1f MB", float64(used)/1e6)
-	}
-	runtime.KeepAlive(keys)
-	runtime.KeepAlive(m)
-}
 
 // TestChurnGivesMemoryBack adds and removes series under ever new values.
 func TestChurnGivesMemoryBack(t *testing.T) {
@@ -44,12 +21,12 @@ func TestChurnGivesMemoryBack(t *testing.T) {
 	if n := m.Len(); n != 10 {
 		t.Fatalf("%d series are left", n)
 	}
-	if cap(m.all) > 64 || m.names["pod"].peak > 10 {
-		t.Errorf("room is kept for %d series and %d values", cap(m.all), m.names["pod"].peak)
+	if size := m.Bytes(); size > 8<<10 {
+		t.Errorf("%d bytes are left", size)
 	}
-	for name, l := range m.names {
-		if l.series != 10 {
-			t.Errorf("label %s counts %d series", name, l.series)
+	for name, series := range m.SeriesByName {
+		if series != 10 {
+			t.Errorf("label %s counts %d series", name, series)
 		}
 	}
 }
@@ -102,6 +79,11 @@ func BenchmarkSelect(b *testing.B) {
 	}{
 		{"name", []*labels.Matcher{mk(eq, "__name__", "node_metric_007_total")}},
 		{"name+instance", []*labels.Matcher{mk(eq, "__name__", "node_metric_007_total"), mk(eq, "instance", "host-0042:9100")}},
+		{"name+job", []*labels.Matcher{mk(eq, "__name__", "node_metric_007_total"), mk(eq, "job", "node")}},
+		{"name+zone", []*labels.Matcher{mk(eq, "__name__", "node_metric_007_total"), mk(eq, "zone", "z1")}},
+		{"pod+mode+zone", []*labels.Matcher{mk(eq, "pod", "pod-070001"), mk(eq, "mode", "mode1"), mk(eq, "zone", "z2")}},
+		{"mode+zone", []*labels.Matcher{mk(eq, "mode", "mode1"), mk(eq, "zone", "z2")}},
+		{"name-mode", []*labels.Matcher{mk(eq, "__name__", "node_metric_007_total"), mk(not, "mode", "mode3")}},
 		{"set", []*labels.Matcher{mk(eq, "job", "node"), mk(re, "mode", "mode1|mode2")}},
 		{"prefix", []*labels.Matcher{mk(re, "pod", "pod-0001.*")}},
 		{"scan", []*labels.Matcher{mk(re, "pod", ".*77.*")}},

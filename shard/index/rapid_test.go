@@ -86,6 +86,9 @@ func compare(t *rapid.T, m *Mem, have map[uint32]labels.Labels, ms []*labels.Mat
 			}
 		})
 	}
+	if plain, err := Select(struct{ Source }{m}, ms); err != nil || !slices.Equal(plain, ids) {
+		t.Fatalf("Select(%v) without compressed postings = %v, %v, want %v", ms, plain, err, ids)
+	}
 	got, err := Select(m, ms)
 	if err != nil || !slices.Equal(got, ids) {
 		t.Fatalf("Select(%v) = %v, %v, want %v", ms, got, err, ids)

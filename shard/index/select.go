@@ -5,15 +5,14 @@ import (
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/internal/postings"
 )
 
 // Select returns the series of src that all matchers accept, sorted; none at all
 // means every series. The slice is the caller's. Errors are those of src.
 func Select(src Source, matchers []*labels.Matcher) ([]uint32, error) {
-	if len(matchers) == 0 {
-		return cloneOf(src.All())
-	}
-	if !slices.ContainsFunc(matchers, needsPlan) {
+	if len(matchers) > 0 && !slices.ContainsFunc(matchers, needsPlan) {
 		return selectEqual(src, matchers)
 	}
 	p := planOf(matchers)
@@ -39,13 +38,14 @@ func Select(src Source, matchers []*labels.Matcher) ([]uint32, error) {
 // needsPlan reports whether the series of a matcher are anything but one postings list.
 func needsPlan(m *labels.Matcher) bool { return m.Type != labels.MatchEqual || m.Value == "" }
 
-// usualMatchers is the number of postings lists that are intersected without an allocation for them.
-const usualMatchers = 8
-
 // selectEqual is Select for matchers that need no plan. Every shard and block repeats the search, so a plan would
 // take most of the time of a small selection.
 func selectEqual(src Source, matchers []*labels.Matcher) ([]uint32, error) {
-	lists := make([][]uint32, 0, usualMatchers)
+	if compressed := compressedOf(src); compressed != nil {
+		return selectEqualCompressed(compressed, matchers), nil
+	}
+
+	lists := make([][]uint32, 0, postings.UsualLists)
 	for _, m := range matchers {
 		ids, err := src.Postings(m.Name, m.Value)
 		if err != nil || len(ids) == 0 {
@@ -58,13 +58,6 @@ func selectEqual(src Source, matchers []*labels.Matcher) ([]uint32, error) {
 		ids = slices.Clone(ids)
 	}
 	return ids, nil
-}
-
-func cloneOf(ids []uint32, err error) ([]uint32, error) {
-	if err != nil {
-		return nil, err
-	}
-	return slices.Clone(ids), nil
 }
 
 // term is a set of series: those that have the label name with a value that
@@ -150,12 +143,20 @@ func scan(m *labels.Matcher, accept func(string) bool) term {
 	return t
 }
 
+// isName reports whether the term is the set of all series that have the label.
+func (t *term) isName() bool { return t.values == nil && t.accept == nil }
+
+// isOneValue reports whether the term is the postings list of values[0].
+func (t *term) isOneValue() bool {
+	return len(t.values) == 1 && t.values[0] != "" && (t.accept == nil || t.accept(t.values[0]))
+}
+
 // ids returns the term's series.
 func (t *term) ids(src Source) ([]uint32, error) {
-	if t.values == nil && t.accept == nil {
+	if t.isName() {
 		return src.Has(t.name)
 	}
-	if len(t.values) == 1 && t.values[0] != "" && (t.accept == nil || t.accept(t.values[0])) {
+	if t.isOneValue() {
 		return src.Postings(t.name, t.values[0])
 	}
 	if t.values != nil {
@@ -164,11 +165,10 @@ func (t *term) ids(src Source) ([]uint32, error) {
 			if v == "" || (t.accept != nil && !t.accept(v)) {
 				continue
 			}
-			ids, err := src.Postings(t.name, v)
-			if err != nil {
+			var err error
+			if out, err = appendPostings(out, src, t.name, v); err != nil {
 				return nil, err
 			}
-			out = append(out, ids...)
 		}
 		return SortSet(out), nil
 	}
@@ -194,10 +194,13 @@ func (t *term) subtractFrom(src Source, base []uint32, owned bool) ([]uint32, er
 	lo, span := base[0], uint64(base[len(base)-1]-base[0])+1
 	dst := base[:0]
 	if t.values != nil || t.accept == nil || span/64 > uint64(len(base)) {
-		ids, err := t.ids(src)
 		if !owned {
 			dst = make([]uint32, 0, len(base))
 		}
+		if list, ok := t.list(compressedOf(src)); ok {
+			return list.AppendMissing(dst, base), nil
+		}
+		ids, err := t.ids(src)
 		return without(dst, base, ids), err
 	}
 	// A regular expression can exclude most series. Marking them in a bitmap avoids merging their postings.
@@ -224,23 +227,38 @@ func (t *term) subtractFrom(src Source, base []uint32, owned bool) ([]uint32, er
 
 // base returns the intersection; owned tells whether the slice may be written to.
 func (p *plan) base(src Source) (ids []uint32, owned bool, err error) {
+	compressed := compressedOf(src)
 	if len(p.intersect) == 0 {
 		ids, err = src.All()
-		return ids, false, err
+		return ids, compressed != nil, err
 	}
-	lists := make([][]uint32, 0, len(p.intersect))
+
+	sets := make([][]uint32, 0, postings.UsualLists)
+	lists := make([]postings.List, 0, postings.UsualLists)
 	for i := range p.intersect {
+		if list, ok := p.intersect[i].list(compressed); ok {
+			if list.Len() == 0 {
+				return nil, true, nil
+			}
+			lists = append(lists, list)
+			continue
+		}
+
 		ids, err := p.intersect[i].ids(src)
-		if err != nil {
-			return nil, false, err
+		if err != nil || len(ids) == 0 {
+			return nil, true, err
 		}
-		if len(ids) == 0 {
-			return nil, true, nil
-		}
-		lists = append(lists, ids)
+		sets = append(sets, ids)
 	}
-	ids, owned = intersectAll(lists)
-	return ids, owned, nil
+	if len(sets) == 0 {
+		return postings.Intersect(nil, lists), true, nil
+	}
+
+	ids, owned = intersectAll(sets)
+	if len(lists) == 0 {
+		return ids, owned, nil
+	}
+	return intersectCompressed(ids, lists), true, nil
 }
 
 // intersectAll returns the intersection of lists, none of which may be empty. owned reports whether it may be modified.

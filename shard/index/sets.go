@@ -2,31 +2,10 @@ package index
 
 import (
 	"math"
-	"math/bits"
 	"slices"
-)
 
-// gallop returns the first index at or after from whose element is at least x,
-// in steps that double: the cost grows with the distance, not with the list.
-func gallop(list []uint32, from int, x uint32) int {
-	if from >= len(list) || list[from] >= x {
-		return from
-	}
-	lo, step := from, 1
-	for lo+step < len(list) && list[lo+step] < x {
-		lo += step
-		step *= 2
-	}
-	hi := min(lo+step, len(list))
-	for lo++; lo < hi; {
-		if mid := int(uint(lo+hi) >> 1); list[mid] < x {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	return lo
-}
+	"github.com/strandline-db/strandline/shard/internal/postings"
+)
 
 // intersect appends to dst what a and b share. dst may be a[:0].
 func intersect(dst, a, b []uint32) []uint32 {
@@ -36,14 +15,14 @@ func intersect(dst, a, b []uint32) []uint32 {
 	j := 0
 	for i := 0; i < len(a); i++ {
 		x := a[i]
-		if j = gallop(b, j, x); j == len(b) {
+		if j = postings.Gallop(b, j, x); j == len(b) {
 			break
 		}
 		if y := b[j]; y == x {
 			dst = append(dst, x)
 			j++
 		} else if len(a)-i > 8 && i+8 < len(a) && a[i+8] < y {
-			i = gallop(a, i+8, y) - 1
+			i = postings.Gallop(a, i+8, y) - 1
 		}
 	}
 	return dst
@@ -59,7 +38,7 @@ func trim(lists [][]uint32) [][]uint32 {
 	}
 	out := lists[:0]
 	for i, l := range lists {
-		l = l[gallop(l, 0, lo):]
+		l = l[postings.Gallop(l, 0, lo):]
 		end, found := slices.BinarySearch(l, hi)
 		if found {
 			end++
@@ -83,9 +62,9 @@ func AnyCommon(a, b []uint32, accept func(uint32) bool) bool {
 	for i, j := 0, 0; i < len(a) && j < len(b); {
 		switch x, y := a[i], b[j]; {
 		case x < y:
-			i = gallop(a, i+1, y)
+			i = postings.Gallop(a, i+1, y)
 		case x > y:
-			j = gallop(b, j+1, x)
+			j = postings.Gallop(b, j+1, x)
 		case accept(x):
 			return true
 		default:
@@ -105,9 +84,9 @@ func without(dst, a, b []uint32) []uint32 {
 			i++
 			j++
 		case x > y:
-			j = gallop(b, j, x)
+			j = postings.Gallop(b, j, x)
 		default:
-			k := gallop(a, i, y)
+			k := postings.Gallop(a, i, y)
 			dst = append(dst, a[i:k]...)
 			i = k
 		}
@@ -116,34 +95,4 @@ func without(dst, a, b []uint32) []uint32 {
 }
 
 // SortSet sorts ids in place and removes duplicates. Dense sets are sorted through a bitmap in linear time.
-func SortSet(ids []uint32) []uint32 {
-	sorted := true
-	var lo, hi uint32
-	for i, x := range ids {
-		if i == 0 {
-			lo, hi = x, x
-			continue
-		}
-		sorted = sorted && ids[i-1] < x
-		lo, hi = min(lo, x), max(hi, x)
-	}
-	if sorted {
-		return ids
-	}
-	span := uint64(hi-lo) + 1
-	if span/64 > 2*uint64(len(ids)) {
-		slices.Sort(ids)
-		return slices.Compact(ids)
-	}
-	words := make([]uint64, (span+63)/64)
-	for _, x := range ids {
-		words[(x-lo)/64] |= 1 << ((x - lo) % 64)
-	}
-	ids = ids[:0]
-	for i, w := range words {
-		for ; w != 0; w &= w - 1 {
-			ids = append(ids, lo+uint32(i)*64+uint32(bits.TrailingZeros64(w)))
-		}
-	}
-	return ids
-}
+func SortSet(ids []uint32) []uint32 { return postings.SortSet(ids) }

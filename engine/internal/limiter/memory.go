@@ -18,8 +18,8 @@ import (
 const (
 	seriesOverhead   = 256 // of a series with a typical number of labels, without their text
 	bareSeriesBytes  = 96
-	labelUseBytes    = 8  // for each series that has a label
-	shardLabelBytes  = 96 // for each shard that has a label
+	labelUseBytes    = 3  // for each series that has a label
+	shardLabelBytes  = 56 // for each shard that has a label
 	symbolEntryBytes = 24 // for each distinct label, in addition to its text
 )
 

@@ -21,40 +21,9 @@ func keyOf(pairs ...string) (key []byte) {
 	return key
 }
 
-// TestCompact checks that the labels of removed keys are freed, and that the other keys are unchanged.
-func TestCompact(t *testing.T) {
-	key := func(i int) []byte {
-		return keyOf("__name__", "m", "path", fmt.Sprint("/", i), "pod", fmt.Sprint("p", i/10))
-	}
-	table := NewTable(&Symbols{})
-	var refs [50]Ref
-	for i := range refs {
-		refs[i], _ = table.Add(key(i))
-	}
-	snapshot, oldRefs := table.Packed, refs
-	for i := len(refs); i < 10_000; i++ {
-		ref, _ := table.Add(key(i))
-		table.Deactivate(ref)
-		if table.Remove(ref); table.Sparse() {
-			table.Compact(func(yield func(*Ref) bool) {
-				for i := 0; i < len(refs) && yield(&refs[i]); i++ {
-				}
-			})
-		}
-	}
-	require.LessOrEqual(t, max(len(table.labels), len(table.symbols.mu.labels)), 500)
-	require.LessOrEqual(t, len(table.packed), 2048)
-	for i, ref := range refs {
-		require.Equal(t, key(i), table.Append(nil, ref))
-		require.Equal(t, model.KeyLabels(key(i)), table.Cursor(ref).Labels())
-		fingerprint, size := table.Summary(ref)
-		require.Equal(t, model.Fingerprint(key(i)), fingerprint)
-		require.Equal(t, len(key(i)), size)
-		require.Equal(t, key(i), snapshot.Append(nil, oldRefs[i]))
-	}
-	require.Equal(t, len(refs), table.CountActive(string(keyOf("__name__", "m"))))
-	require.Equal(t, 10, table.CountActive(string(keyOf("pod", "p4"))))
-	require.Zero(t, table.CountActive(string(keyOf("pod", "p999"))))
+// add adds a key under the next number. The table must not have lost any series.
+func add(table *Table, key []byte) Ref {
+	return table.Add(uint32(table.all.Len()), key, model.Fingerprint(key))
 }
 
 // TestSharedLabels checks that tables share one copy of a label for as long as any of them uses it.
@@ -63,19 +32,19 @@ func TestSharedLabels(t *testing.T) {
 	tableOf := func(pods int) *Table {
 		table := NewTable(symbols)
 		for i := range pods {
-			table.Add(keyOf("pod", fmt.Sprint("p", i)))
+			add(table, keyOf("pod", fmt.Sprint("p", i)))
 		}
-		return &table
+		return table
 	}
 	first, second := tableOf(1000), tableOf(100)
-	first.Reset()
+	first.Replace()
 	require.Len(t, symbols.mu.labels, 100)
 	third := tableOf(100)
 	for n, label := range second.labels {
 		require.Same(t, unsafe.StringData(label), unsafe.StringData(third.labels[n]), "%q is stored twice", label)
 	}
-	second.Reset()
-	third.Reset()
+	second.Replace()
+	third.Replace()
 	require.Zero(t, symbols.Bytes())
 }
 
@@ -88,7 +57,7 @@ func TestCompare(t *testing.T) {
 		for n := range 1 + rng.IntN(30) {
 			keys[i] = model.AppendKeyLabel(keys[i], fmt.Sprintf("l%02d", n), strings.Repeat("a", 1+rng.IntN(12)/11))
 		}
-		refs[i], _ = table.Add(keys[i])
+		refs[i] = add(table, keys[i])
 	}
 	order := table.Order()
 	for i, a := range refs {
@@ -106,10 +75,10 @@ func TestCompare(t *testing.T) {
 
 func TestReadsDoNotAllocate(t *testing.T) {
 	table, key := NewTable(&Symbols{}), keyOf("a", "b")
-	ref, _ := table.Add(key)
+	ref := add(table, key)
 	buf := make([]byte, 0, len(key))
 	require.Zero(t, testing.AllocsPerRun(10, func() {
-		if !table.Equal(ref, table.Append(buf, ref)) || table.CountActive(string(key)) != 1 {
+		if !table.Equal(ref, table.Append(buf, ref)) || table.CountActive("a", "b") != 1 {
 			t.Error("the key was not found")
 		}
 	}))
