@@ -89,7 +89,7 @@ func TestAdmit(t *testing.T) {
 			continue
 		}
 		for i, name := range []string{"a", "c"} {
-			s := h.lookupLocked(model.HashKey(short(name)), short(name))
+			s := h.lookupLocked(short(name), model.Fingerprint(short(name)))
 			if want := int64(1000 + 2000*i); s == nil || s.active().minT != want {
 				t.Errorf("%s: series %s is not as it was sent: %+v", x.name, name, s)
 			}

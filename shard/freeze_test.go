@@ -25,7 +25,7 @@ func TestSortByKey(t *testing.T) {
 			}
 			key = model.AppendKeyLabel(key, fmt.Sprintf("l%02d", i), value)
 		}
-		s := h.insertLocked(h.mu.nextNo, key)
+		s := insertSeries(h, key)
 		h.addFloatLocked(s, 1, 1, 0)
 		h.removeLocked([]uint32{s.no})
 	}

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"hash/maphash"
 	"math"
 	"runtime"
 	"slices"
@@ -66,7 +65,6 @@ type head struct {
 		codec     *rollup.Codec // decodes imported intervals; nil until the first
 	}
 	partition atomic.Pointer[Partition] // changes only while mu is locked
-	seed      maphash.Seed              // of seededHash
 	mem       headMem
 	snapshots headSnapshots
 	shown     atomic.Uint64                                 // mu.applied, once what it brought has been handed to the watchers, or waits for them
@@ -89,7 +87,7 @@ type Counts struct {
 }
 
 func newHead(symbols *Symbols) *head {
-	h := &head{seed: maphash.MakeSeed()}
+	h := &head{}
 	h.mu.changes = newChanges()
 	h.mu.keys = serieskeys.NewTable(&symbols.labels)
 	h.clearLocked()
@@ -123,17 +121,24 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	h.mu.logState = m.state()
 	h.mu.written.after = m.Applied
 	h.partition.Store(m.Partition)
-	var byKey serieshash.Builder
-	fill(func(no uint32, key []byte) {
-		h.numberLocked(no, key)
-		byKey.Add(h.hashEntry(no, key))
-	})
-	h.mu.byKey = byKey.Build()
+
+	fill(func(no uint32, key []byte) { h.numberLocked(no, key, model.Fingerprint(key)) })
+	h.hashAllLocked()
+
 	h.restoreHistoryLocked(m.History)
 	h.publishUsageLocked()
 	h.mu.nextNo, h.mu.tabled = max(h.mu.nextNo, m.NextNo), h.mu.numbered
 	if h.anyWatchLocked() {
 		h.rewatchLocked()
+	}
+}
+
+// hashAllLocked rebuilds byKey at its final size. The loop is short enough for its cache misses to overlap.
+func (h *head) hashAllLocked() {
+	h.mu.byKey = serieshash.NewTable(h.mu.byNo.live)
+	for s := range h.mu.byNo.all {
+		fingerprint, _ := h.mu.keys.Summary(s.key)
+		h.mu.byKey.Add(fingerprint, s.no)
 	}
 }
 
@@ -167,16 +172,16 @@ func (h *head) current(c *FrozenHead) bool {
 	return c.epoch == h.mu.epoch
 }
 
-// lookupLocked finds a series by its key; nil if the head does not know it.
-func (h *head) lookupLocked(hash uint64, key []byte) *series {
-	return h.mu.byNo.get(h.mu.byKey.Find(hash, h.seededHash(key), func(no uint32) bool { return h.mu.keys.Equal(h.mu.byNo.get(no).key, key) }))
+// lookupLocked finds a series by its key and the model.Fingerprint of that. It returns nil if the head does not know it.
+func (h *head) lookupLocked(key []byte, fingerprint uint64) *series {
+	return h.mu.byNo.get(h.mu.byKey.Find(fingerprint, func(no uint32) bool { return h.mu.keys.Equal(h.mu.byNo.get(no).key, key) }))
 }
 
 // Knows reports whether a series is active in this shard.
 func (s *Shard) Knows(it Item) bool {
 	s.head.mu.RLock()
 	defer s.head.mu.RUnlock()
-	x := s.head.lookupLocked(it.Hash, it.Key)
+	x := s.head.lookupLocked(it.Key, model.Fingerprint(it.Key))
 	return x != nil && !x.historical
 }
 
@@ -188,9 +193,9 @@ func (s *Shard) SkipNumbers(no uint32) {
 	s.head.mu.nextNo = max(s.head.mu.nextNo, no)
 }
 
-// number is lookupLocked for every series of a write. It compares only the two hashes, because reading the
-// keys would cause cache misses. One hash has a secret seed, so clients cannot construct a collision, and a
-// random one is improbable. The outcome of apply must not depend on that seed.
+// number is lookupLocked for every series of a write. It compares only fingerprints, because reading the
+// keys would cause cache misses. They have a secret seed, so clients cannot construct a collision. A random one has a
+// probability of 2^-44 for a new series in a shard with a million. The outcome of apply must not depend on that seed.
 func (h *head) number(items []Item) {
 	if h.hasNoKeys() { // as on a node that only forwards the shard's writes
 		for i := range items {
@@ -201,7 +206,7 @@ func (h *head) number(items []Item) {
 	for group := range slices.Chunk(items, prefetchedKeys) {
 		prefetchKeys(group)
 		for i := range group {
-			group[i].seeded = h.seededHash(group[i].Key)
+			group[i].fingerprint = model.Fingerprint(group[i].Key)
 		}
 	}
 	h.mu.RLock()
@@ -209,11 +214,11 @@ func (h *head) number(items []Item) {
 	byKey := &h.mu.byKey
 	if byKey.Len() > 0 {
 		for i := range items { // no branch depends on these loads, so their cache misses overlap
-			items[i].no = byKey.Prefetch(items[i].seeded)
+			items[i].no = byKey.Prefetch(items[i].fingerprint)
 		}
 	}
 	for i := range items {
-		items[i].no = byKey.Find(items[i].Hash, items[i].seeded, nil)
+		items[i].no = byKey.Find(items[i].fingerprint, nil)
 	}
 }
 
@@ -253,27 +258,22 @@ func (h *head) numberByRefs(b *model.Batch, items []Item) {
 				continue
 			}
 		}
-		it.no = h.mu.byKey.Find(it.Hash, h.seededHash(it.Key), nil)
+		it.no = h.mu.byKey.Find(model.Fingerprint(it.Key), nil)
 		if ref != nil {
 			ref.SetNumber(h.mu.numbering, it.no)
 		}
 	}
 }
 
-func (h *head) seededHash(key []byte) uint32 { return uint32(maphash.Bytes(h.seed, key)) }
-
-func (h *head) hashEntry(no uint32, key []byte) serieshash.Entry {
-	return serieshash.Entry{Hash: model.HashKey(key), Seeded: h.seededHash(key), No: no}
+// insertLocked creates a series with the next number.
+func (h *head) insertLocked(key []byte, fingerprint uint64) *series {
+	h.mu.byKey.Add(fingerprint, h.mu.nextNo)
+	return h.numberLocked(h.mu.nextNo, key, fingerprint)
 }
 
-func (h *head) insertLocked(no uint32, key []byte) *series {
-	h.mu.byKey.Add(h.hashEntry(no, key))
-	return h.numberLocked(no, key)
-}
-
-// numberLocked is insertLocked, but that the series is not found by its key yet.
-func (h *head) numberLocked(no uint32, key []byte) *series {
-	packed := h.mu.keys.Add(no, key, model.Fingerprint(key))
+// numberLocked creates a series that cannot be found by its key yet.
+func (h *head) numberLocked(no uint32, key []byte, fingerprint uint64) *series {
+	packed := h.mu.keys.Add(no, key, fingerprint)
 	s := h.mu.byNo.put(newSeries(no, packed))
 	h.mu.counted.add(key, 1)
 	h.mu.nextNo = max(h.mu.nextNo, no+1)
@@ -297,7 +297,8 @@ func (h *head) removeLocked(numbers []uint32) {
 			h.unmarkLocked(s)
 		}
 		key = h.mu.keys.Append(key[:0], s.key)
-		h.mu.byKey.Remove(h.seededHash(key), no)
+		fingerprint, _ := h.mu.keys.Summary(s.key)
+		h.mu.byKey.Remove(fingerprint, no)
 		if s.historical {
 			h.mu.history.Series--
 			h.mu.history.Ended++
@@ -490,7 +491,9 @@ func (h *head) resolveLocked(r *reader, limit uint64) (*series, Refusal) {
 	if r.Bad {
 		return nil, Refusal{}
 	}
-	if s := h.lookupLocked(model.HashKey(key), key); s != nil {
+
+	fingerprint := model.Fingerprint(key)
+	if s := h.lookupLocked(key, fingerprint); s != nil {
 		return s, Refusal{}
 	}
 	if !h.partition.Load().has(key) {
@@ -499,7 +502,7 @@ func (h *head) resolveLocked(r *reader, limit uint64) (*series, Refusal) {
 	if limit != 0 && uint64(h.mu.byNo.live) >= limit || h.mu.nextNo == nobody {
 		return nil, Refusal{}
 	}
-	s := h.insertLocked(h.mu.nextNo, key)
+	s := h.insertLocked(key, fingerprint)
 	if limit == HistoryLimit {
 		h.markHistoricalLocked(s, key)
 	}

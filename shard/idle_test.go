@@ -17,7 +17,7 @@ func TestSeriesOfLaggingSenderStaysActive(t *testing.T) {
 		h := newHead(&Symbols{})
 		s := &Shard{head: h}
 		create := func(name string) *series {
-			return h.insertLocked(h.mu.nextNo, model.AppendKey(nil, labels.FromStrings("__name__", name)))
+			return insertSeries(h, model.AppendKey(nil, labels.FromStrings("__name__", name)))
 		}
 		current, lagging, paused := create("current"), create("lagging"), create("paused")
 		for minute := range pause + 21 {

@@ -8,9 +8,12 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
+
+func insertSeries(h *head, key []byte) *series { return h.insertLocked(key, model.Fingerprint(key)) }
 
 // TestHeadFreesLabels checks that the head compacts its keys under series churn, that the remaining series
 // keep their keys, and that a cleared head releases its labels.
@@ -22,7 +25,7 @@ func TestHeadFreesLabels(t *testing.T) {
 	h := newHead(symbols)
 	const lasting = 50
 	for i := range 10_000 {
-		s := h.insertLocked(h.mu.nextNo, key(i))
+		s := insertSeries(h, key(i))
 		if i >= lasting {
 			h.removeLocked([]uint32{s.no})
 		}
@@ -35,7 +38,7 @@ func TestHeadFreesLabels(t *testing.T) {
 		if got := h.mu.keys.Append(nil, s.key); !bytes.Equal(got, want) {
 			t.Fatalf("series %d has the key %q, want %q", s.no, got, want)
 		}
-		if got := h.lookupLocked(model.HashKey(want), want); got != s {
+		if got := h.lookupLocked(want, model.Fingerprint(want)); got != s {
 			t.Fatalf("series %d is not found by its key", s.no)
 		}
 	}
@@ -47,6 +50,21 @@ func TestHeadFreesLabels(t *testing.T) {
 	}
 }
 
+// Replicas have different fingerprints, so a collision must not affect how a log entry is applied.
+func TestLookupComparesKeys(t *testing.T) {
+	const fingerprint = 7
+	h := newHead(&Symbols{})
+	h.insertLocked([]byte("a"), fingerprint)
+	h.insertLocked([]byte("b"), fingerprint)
+
+	require.EqualValues(t, 2, h.lookupLocked([]byte("b"), fingerprint).no)
+	require.Nil(t, h.lookupLocked([]byte("c"), fingerprint))
+
+	h.removeLocked([]uint32{1})
+	require.Nil(t, h.lookupLocked([]byte("a"), fingerprint))
+	require.EqualValues(t, 2, h.lookupLocked([]byte("b"), fingerprint).no)
+}
+
 // TestKeysOfOneHash drops one of two series whose keys have the same hash: the other is found still.
 func TestKeysOfOneHash(t *testing.T) {
 	a, b := keysOfOneHash()
@@ -54,12 +72,12 @@ func TestKeysOfOneHash(t *testing.T) {
 		t.Fatal("the keys are not what they should be")
 	}
 	h := newHead(&Symbols{})
-	h.insertLocked(1, a)
-	h.insertLocked(2, b)
+	insertSeries(h, a)
+	insertSeries(h, b)
 	find := func(key []byte, no uint32) {
 		t.Helper()
 		want := h.mu.byNo.get(no)
-		if got := h.lookupLocked(model.HashKey(key), key); got != want {
+		if got := h.lookupLocked(key, model.Fingerprint(key)); got != want {
 			t.Errorf("found %p, want %p", got, want)
 		}
 		items := []Item{{Hash: model.HashKey(key), Key: key}}

@@ -27,7 +27,7 @@ func TestMemoryOfASeries(t *testing.T) {
 		for i := range 500 {
 			key := model.AppendKey(nil, labels.FromStrings("__name__", fmt.Sprintf("node_metric_%02d_total", i/8), "cpu", fmt.Sprint(i%8), "env", "prod",
 				"instance", fmt.Sprintf("host-%05d.example.net:9100", host), "job", "node", "rack", fmt.Sprint("r", host%40), "region", "eu-west-1"))
-			s := h.insertLocked(h.mu.nextNo, key)
+			s := insertSeries(h, key)
 			for k := range int64(scrapes) {
 				h.addFloatLocked(s, 1_800_000_000_000+15_000*k, float64(k*int64(i)), 0)
 			}

@@ -18,7 +18,7 @@ func TestBackfillHistograms(t *testing.T) {
 		for _, below := range []string{"histogram", "float"} {
 			t.Run(name+" below a "+below, func(t *testing.T) {
 				h := newHead(&Symbols{})
-				s := h.insertLocked(1, []byte("k"))
+				s := insertSeries(h, []byte("k"))
 				newest := blob{t: 2 * n, data: []byte("newest")}
 				if below == "float" {
 					s.addFloat(&h.mem, newest.t, 1, 0)

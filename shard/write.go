@@ -11,10 +11,12 @@ import (
 
 // Item is one series of a batch on its way to this shard.
 type Item struct {
-	Series     int    // position in Batch.Series
-	Hash       uint64 // of Key
-	Key        []byte
-	no, seeded uint32
+	Series int    // position in Batch.Series
+	Hash   uint64 // of Key
+	Key    []byte
+
+	fingerprint uint64 // of Key; only used during a lookup
+	no          uint32
 }
 
 // Limits bound what a write operation may hold.

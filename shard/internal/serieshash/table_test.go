@@ -11,22 +11,26 @@ import (
 func TestTable(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	var table Table
-	var in, out []Entry
+	type entry struct {
+		fingerprint uint64
+		no          uint32
+	}
+	var in, out []entry
 	for step := range uint32(6000) {
 		if growing := step%3000 < 1400; len(in) == 0 || growing == (rng.IntN(5) > 0) {
-			s := Entry{rng.Uint64(), math.MaxUint32 - rng.Uint32()>>rng.IntN(8), step + 1}
-			table.Add(s)
+			s := entry{math.MaxUint64 - rng.Uint64()>>rng.IntN(8), step + 1}
+			table.Add(s.fingerprint, s.no)
 			in = append(in, s)
 		} else {
 			i := rng.IntN(len(in))
-			table.Remove(in[i].Seeded, in[i].No)
-			out = append(out, Entry{in[i].Hash, in[i].Seeded, 0})
+			table.Remove(in[i].fingerprint, in[i].no)
+			out = append(out, entry{in[i].fingerprint, 0})
 			in = slices.Delete(in, i, i+1)
 		}
 		if step%100 == 0 {
 			for _, s := range slices.Concat(in, out) {
-				if got := table.Find(s.Hash, s.Seeded, nil); got != s.No {
-					t.Fatalf("step %d: found %d, want %d", step, got, s.No)
+				if got := table.Find(s.fingerprint, nil); got != s.no {
+					t.Fatalf("step %d: found %d, want %d", step, got, s.no)
 				}
 			}
 		}
@@ -36,37 +40,33 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// TestBuilder checks that a built table finds its entries and accepts further changes.
-func TestBuilder(t *testing.T) {
-	slot := func(no uint32) Entry { return Entry{uint64(no), no * 2654435761, no} }
-	for _, n := range []uint32{0, 1, 1024, 1025, 5000} {
-		var list Builder
-		for no := uint32(1); no <= n; no++ {
-			list.Add(slot(no))
-		}
-		table := list.Build()
-		for no := n + 1; no <= 2*n+20; no++ {
-			table.Add(slot(no))
-		}
-		for no := uint32(1); no <= 2*n+20; no++ {
-			if got := table.Find(slot(no).Hash, slot(no).Seeded, nil); got != no {
-				t.Fatalf("built from %d entries: series %d was found as %d", n, no, got)
-			}
-			table.Remove(slot(no).Seeded, no)
-		}
-		if table.Len() != 0 {
-			t.Errorf("built from %d entries: %d remain", n, table.Len())
+// TestNewTable checks that a table does not grow up to its capacity, and that both halves of a fingerprint count.
+func TestNewTable(t *testing.T) {
+	const n = 1000
+	fingerprint := func(no uint32) uint64 { return uint64(no/2*2654435761)<<32 | uint64(no%2) }
+	table := NewTable(n)
+	size := table.Bytes()
+	for no := uint32(1); no <= n; no++ {
+		table.Add(fingerprint(no), no)
+	}
+
+	if table.Bytes() != size {
+		t.Errorf("the table has grown from %d to %d bytes", size, table.Bytes())
+	}
+	for no := uint32(1); no <= n; no++ {
+		if got := table.Find(fingerprint(no), nil); got != no {
+			t.Fatalf("series %d was found as %d", no, got)
 		}
 	}
 }
 
 func TestFindWithCollision(t *testing.T) {
 	var table Table
-	table.Add(Entry{7, 8, 1})
-	table.Add(Entry{7, 8, 2})
+	table.Add(7, 1)
+	table.Add(7, 2)
 	allocs := testing.AllocsPerRun(10, func() {
 		for want := range uint32(3) {
-			if got := table.Find(7, 8, func(no uint32) bool { return no == want }); got != want {
+			if got := table.Find(7, func(no uint32) bool { return no == want }); got != want {
 				t.Errorf("found %d, want %d", got, want)
 			}
 		}
