@@ -79,7 +79,7 @@ func (n *numbers) put(s series) *series {
 		p = n.addPage(s.no)
 	}
 	if len(p.series) == cap(p.series) {
-		n.resize(p, min(2*p.held, onPage))
+		n.resize(p, min(p.held+n.growth(p.held), onPage))
 	}
 
 	p.series = append(p.series, s)
@@ -91,13 +91,18 @@ func (n *numbers) put(s series) *series {
 	return &p.series[len(p.series)-1]
 }
 
+// growth limits the number of series by which a page grows, so that a small head has little spare capacity.
+func (n *numbers) growth(wanted int) int {
+	const minGrowth = 8
+	return max(minGrowth, min(wanted, n.held/16))
+}
+
 // addPage adds the page for a number. A series table has gaps after churn, so the new page is sized like the previous
 // one, whose spare capacity is freed.
 func (n *numbers) addPage(no uint32) *numberPage {
-	const minCapacity = 8
-	capacity := minCapacity
+	capacity := n.growth(0)
 	if previous := n.newest; previous != nil && previous.held > 0 {
-		capacity = max(capacity, previous.held)
+		capacity = n.growth(previous.held)
 		n.trim(previous, cap(previous.series))
 	}
 
