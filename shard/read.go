@@ -152,9 +152,11 @@ func (x *selected) Read(dst *model.Columns) error {
 func (x *selected) read(dst *model.Columns, plan *block.Plan) error {
 	r := x.sel.reader(dst)
 	defer x.sel.release(r, dst)
-	if r.plan = plan; len(dst.T) > 0 {
+	r.plan = plan
+	if len(dst.T) > 0 {
 		return x.readBehind(dst, r)
 	}
+
 	own := r.m.cols
 	r.m.cols = model.Columns{T: dst.T, V: dst.V, ST: dst.ST}
 	err := x.gather(r)
@@ -163,7 +165,11 @@ func (x *selected) read(dst *model.Columns, plan *block.Plan) error {
 	if err != nil {
 		c.Reset()
 	}
-	if dst.T, dst.V, dst.ST = c.T, c.V, c.ST; err != nil {
+
+	dst.T = c.T
+	dst.V = c.V
+	dst.ST = c.ST
+	if err != nil {
 		return err
 	}
 	dst.AddEstimates(0, c.Estimates)

@@ -145,7 +145,10 @@ func (r *windowReader) clear() {
 	clear(r.plans)
 	clear(r.room[:])
 	r.intervals.senders = nil
-	r.s, r.dst, r.senders, r.rollups.part = nil, nil, nil, nil
+	r.s = nil
+	r.dst = nil
+	r.senders = nil
+	r.rollups.part = nil
 	r.reducer.Release()
 }
 

@@ -353,7 +353,9 @@ func (q *querier) fixLocked(req *model.SelectRequest, samples bool) *Selection {
 		renumbered: h.mu.byNo.held > h.mu.byNo.live, snapshot: h.snapshotLocked()}
 	sel.packed = sel.snapshot.keys
 	sel.repeated = req.Repeated
-	if sel.lo, sel.hi = sel.minT, sel.maxT; samples {
+
+	sel.lo, sel.hi = sel.minT, sel.maxT
+	if samples {
 		sel.widenForDedup(h.mu.dedups, h.mu.cut)
 	}
 	sel.deletes, sel.retention = h.mu.deletes.within(sel.lo, sel.hi), h.mu.retention.from(sel.lo)
@@ -455,8 +457,13 @@ func (f *filling) add(scan *block.Scan, left int) *selected {
 		f.room = f.sel.newBlockSeries(min(left+1, len(f.all)+4, pooledBatch))
 	}
 	x := &f.room[0]
-	x.key, x.hash, x.sel, x.blocks = scan.KeepKey(), scan.Hash, f.sel, x.parts[:0]
-	f.room, f.all = f.room[1:], append(f.all, &x.selected)
+	f.room = f.room[1:]
+
+	x.key = scan.KeepKey()
+	x.hash = scan.Hash
+	x.sel = f.sel
+	x.blocks = x.parts[:0]
+	f.all = append(f.all, &x.selected)
 	return &x.selected
 }
 

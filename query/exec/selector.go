@@ -531,11 +531,12 @@ func (s *selector) countSteps(r *reading, out *series, seen int32, weighed bool)
 // newest is the kernel of an instant selector: the newest sample of each window, unless that is
 // a stale marker.
 func newest(w *windows, out []float64) {
+	lo, hi, values := w.lo[:len(out)], w.hi[:len(out)], w.v
 	for i := range out {
-		if w.lo[i] == w.hi[i] {
+		if lo[i] == hi[i] {
 			out[i] = absent
 		} else {
-			out[i] = w.v[w.hi[i]-1] // a stale marker is an absent value
+			out[i] = values[hi[i]-1] // a stale marker is an absent value
 		}
 	}
 }

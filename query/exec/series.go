@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
+	"github.com/strandline-db/strandline/query/internal/simd"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -256,7 +257,7 @@ func resized[T any](old []T, offset, n int) []T {
 // points returns the number of steps that have a value.
 func (s *series) points() int {
 	n := len(s.vals)
-	for _, v := range s.vals {
+	for _, v := range s.vals[simd.SkipPresent(s.vals):] {
 		if isAbsent(v) {
 			n--
 		}
