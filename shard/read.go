@@ -89,15 +89,12 @@ type seriesReader struct {
 
 	memory budget.Meter // for the decoded samples, until the read returns
 
-	times, fewTimes chunk.SharedTimes // for dec; the latter for series with up to fewChunks chunks, and in a small reader
+	times chunk.SharedTimes // for dec
 
 	estimates     bool // gather replaces downsampled intervals with samples
 	onlyExemplars bool // readBlock skips all other chunks
 	fill          model.Fill
 }
-
-// fewChunks is the number of chunks up to which the timestamps of a series fit in a small SharedTimes.
-const fewChunks = 8
 
 // reader returns buffers for one read, which ends with release.
 func (sel *Selection) reader(dst *model.Columns) *seriesReader {
@@ -109,10 +106,7 @@ func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 	r.fill = dst.Fill
 	r.memory = budget.Meter{Read: sel.memory.Read, Worker: worker}
 	r.dec.Decoded = 0
-	r.dec.Shared = &r.fewTimes
-	if r.large != nil {
-		r.dec.Shared = &r.times
-	}
+	r.dec.Shared = &r.times
 	if sel.omitted != nil {
 		r.omit = sel.omit
 	}

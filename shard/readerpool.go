@@ -15,9 +15,8 @@ const (
 	smallReaderSamples = 2 * chunk.MaxSamples
 )
 
-// readerPool reuses the buffers of reads, for which no budget is charged. A large reader caches megabytes of timestamps and
-// keeps the buffers of long series, so the number of those depends on the memory, and not on the number of workers. It is
-// safe for concurrent use.
+// readerPool reuses the buffers of reads, for which no budget is charged. A large reader keeps the buffers of long series,
+// so the number of those depends on the memory, and not on the number of workers. It is safe for concurrent use.
 type readerPool struct {
 	large [maxLargeReaders]largeReader
 	small budget.Pool[seriesReader]
@@ -46,7 +45,7 @@ func pooledReader(pool *budget.Pool[seriesReader], large *largeReader) *seriesRe
 	if r := pool.Get(); r != nil {
 		return r
 	}
-	return &seriesReader{large: large, fewTimes: chunk.SharedTimes{Small: true}, estimates: true}
+	return &seriesReader{large: large, estimates: true}
 }
 
 // put ends the use of a reader.

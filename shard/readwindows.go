@@ -162,9 +162,6 @@ func (r *windowReader) listAll(w *model.Windows) error {
 			return err
 		}
 	}
-	if len(r.order) <= fewChunks {
-		r.s.dec.Shared = &r.s.fewTimes
-	}
 	metas := r.s.metas
 	byTime := func(a, b chunkRef) int { return cmp.Compare(metas[a.meta].MinT, metas[b.meta].MinT) }
 	if !slices.IsSortedFunc(r.order, byTime) {
@@ -204,6 +201,7 @@ func (r *windowReader) read(w *model.Windows) error {
 // allocateAll charges for the result and allocates it, if it will have all samples of many chunks. Growing the columns
 // would leave several times their size as garbage, and a worker that must wait for memory would already hold some.
 func (r *windowReader) allocateAll(w *model.Windows) error {
+	const fewChunks = 8
 	hasGaps := w.Count > 1 && w.Step > w.Width
 	returnsAll := w.Need == model.NeedAll && !hasGaps && r.dst.Drain == nil
 	if !returnsAll || len(r.senders) > 1 || len(r.order) <= fewChunks {

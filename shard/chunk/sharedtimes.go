@@ -6,21 +6,19 @@ import (
 )
 
 const (
-	// sharedCapacity is the number of timestamps at which a SharedTimes starts over.
-	sharedCapacity = 1 << 19
-	// smallCapacity replaces it if Small is set.
-	smallCapacity = 1 << 11
+	// sharedCapacity is the number of timestamps at which a SharedTimes starts over. They fit in the CPU
+	// cache. Copying timestamps from main memory takes longer than decoding them.
+	sharedCapacity = 1 << 11
 	// minSharedBytes is the size of the smallest column that is worth sharing. Smaller ones have no
 	// jitter or few samples, and are decoded as fast as they are copied.
 	minSharedBytes = 24
 )
 
-// SharedTimes remembers recently decoded timestamp columns, in up to about 5 MiB. All series of a
-// scrape target have the same timestamps, so a Decoder that has one decodes them only once. The zero
-// value is ready for use.
+// SharedTimes remembers recently decoded timestamp columns. All series of a scrape target have the same
+// timestamps, so a Decoder that has one decodes them only once for adjacent series. The zero value is ready
+// for use.
 type SharedTimes struct {
-	// Small limits the memory to what the processor's cache holds. If series have few chunks, that is
-	// enough for adjacent series, and more costs more in cache misses than it saves.
+	// Deprecated: Small has no effect, because the memory is always limited to about 32 KiB.
 	Small bool
 
 	columns map[uint64]sharedColumn // by the first 8 bytes of a chunk, which cover its count and start
@@ -51,15 +49,16 @@ func (s *SharedTimes) add(encoded []byte, ts []int64) {
 	if s.columns == nil {
 		s.columns = map[uint64]sharedColumn{}
 	}
-	if n := len(s.decoded) + len(ts); n > sharedCapacity || s.Small && n > smallCapacity || len(s.encoded) > 2*sharedCapacity {
+	if len(s.decoded)+len(ts) > sharedCapacity || len(s.encoded) > 8*sharedCapacity {
 		clear(s.columns)
-		s.encoded, s.decoded = s.encoded[:0], s.decoded[:0]
+		s.encoded = s.encoded[:0]
+		s.decoded = s.decoded[:0]
 	}
-	if len(s.decoded)+len(ts) > cap(s.decoded) { // grow in few steps, and never beyond the capacity
-		s.decoded = append(make([]int64, 0, min(max(8*cap(s.decoded), 2*MaxSamples), sharedCapacity)), s.decoded...)
-	}
+
 	c := sharedColumn{from: int32(len(s.encoded)), first: int32(len(s.decoded))}
-	s.encoded, s.decoded = append(s.encoded, encoded...), append(s.decoded, ts...)
-	c.to, c.end = int32(len(s.encoded)), int32(len(s.decoded))
+	s.encoded = append(s.encoded, encoded...)
+	s.decoded = append(s.decoded, ts...)
+	c.to = int32(len(s.encoded))
+	c.end = int32(len(s.decoded))
 	s.columns[binary.LittleEndian.Uint64(encoded)] = c
 }

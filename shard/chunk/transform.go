@@ -217,10 +217,7 @@ func (line) forward(h *intHead, xs []int64, u []uint64) {
 }
 
 func (line) inverse(h *intHead, u []uint64, dst []int64) {
-	first, base, shift := h.first, h.base, h.shift&63
-	var at int64
-	for i, v := range u[:len(dst)] {
-		dst[i] = first + (int64(v)+at)<<shift
-		at += base
-	}
+	shift := uint(h.shift & 63)
+	simd.Ramp(dst, h.first, h.base<<shift)
+	simd.AddShifted(dst, u, shift)
 }

@@ -42,6 +42,15 @@ func ramp(dst []int64, first, step int64) {
 	}
 }
 
+func addShifted(dst []int64, xs []uint64, shift uint) {
+	done := 0
+	if useAVX2(len(dst)) {
+		done = len(dst) - len(dst)%lanes
+		addShiftedAVX2(dst[:done], xs, shift)
+	}
+	addShiftedGeneric(dst[done:], xs[done:], shift)
+}
+
 func scale(dst []float64, xs []int64, divisor float64) {
 	if useAVX2(len(dst)) {
 		scaleAVX2(dst, xs, divisor)
@@ -83,6 +92,11 @@ func unpackAVX2(dst []uint64, b []byte, width uint)
 
 //go:noescape
 func rampAVX2(dst []int64, first, step int64)
+
+// addShiftedAVX2 requires a length that is a multiple of lanes.
+//
+//go:noescape
+func addShiftedAVX2(dst []int64, xs []uint64, shift uint)
 
 //go:noescape
 func scaleAVX2(dst []float64, xs []int64, divisor float64)

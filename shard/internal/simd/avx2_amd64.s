@@ -172,6 +172,27 @@ loop:
 	VZEROUPPER
 	RET
 
+// func addShiftedAVX2(dst []int64, xs []uint64, shift uint)
+TEXT ·addShiftedAVX2(SB), NOSPLIT, $0-56
+	MOVQ  dst_base+0(FP), DI
+	MOVQ  dst_len+8(FP), CX
+	MOVQ  xs_base+24(FP), SI
+	MOVQ  shift+48(FP), AX
+	VMOVQ AX, X1
+	XORQ  BX, BX
+
+loop:
+	VMOVDQU (SI)(BX*8), Y0
+	VPSLLQ  X1, Y0, Y0
+	VPADDQ  (DI)(BX*8), Y0, Y0
+	VMOVDQU Y0, (DI)(BX*8)
+	ADDQ    $4, BX
+	CMPQ    BX, CX
+	JLT     loop
+
+	VZEROUPPER
+	RET
+
 // func scaleAVX2(dst []float64, xs []int64, divisor float64)
 TEXT ·scaleAVX2(SB), NOSPLIT, $0-56
 	MOVQ dst_base+0(FP), DI

@@ -24,6 +24,7 @@ func BenchmarkKernels(b *testing.B) {
 		}{
 			{"Unpack", func() { Unpack(residuals, packed, width) }},
 			{"Ramp", func() { Ramp(ints, 1, 15_000) }},
+			{"AddShifted", func() { AddShifted(ints[1:], residuals, 1) }},
 			{"Scale", func() { Scale(floats, ints, 100) }},
 			{"Accumulate/integers", func() { Accumulate(floats, residuals, &Deltas{Base: 3}, 1) }},
 			{"Accumulate/decimals", func() { Accumulate(floats, residuals, &Deltas{Zigzag: true}, 100) }},

@@ -119,3 +119,9 @@ func extremeGeneric(v []float64, maximum bool) float64 {
 	}
 	return m
 }
+
+func addShiftedGeneric(dst []int64, xs []uint64, shift uint) {
+	for i, x := range xs {
+		dst[i] += int64(x << shift)
+	}
+}

@@ -4,6 +4,8 @@ package simd
 
 func unpack(dst []uint64, b []byte, width uint) { unpackGeneric(dst, b, width) }
 
+func addShifted(dst []int64, xs []uint64, shift uint) { addShiftedGeneric(dst, xs, shift) }
+
 func ramp(dst []int64, first, step int64) { rampGeneric(dst, first, step) }
 
 func scale(dst []float64, xs []int64, divisor float64) { scaleGeneric(dst, xs, divisor) }

@@ -10,6 +10,10 @@ func Unpack(dst []uint64, b []byte, width uint) { unpack(dst, b, width) }
 // Ramp sets dst[i] to first + i*step. The arithmetic wraps.
 func Ramp(dst []int64, first, step int64) { ramp(dst, first, step) }
 
+// AddShifted adds xs[i] << shift to each dst[i]. xs must be at least as long as dst, and shift less than 64. The arithmetic
+// wraps.
+func AddShifted(dst []int64, xs []uint64, shift uint) { addShifted(dst, xs[:len(dst)], shift&63) }
+
 // Scale sets dst[i] to float64(xs[i]) / divisor. xs must be at least as long as dst.
 func Scale(dst []float64, xs []int64, divisor float64) { scale(dst, xs[:len(dst)], divisor) }
 

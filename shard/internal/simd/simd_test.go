@@ -62,6 +62,10 @@ func (c *comparison) run(t *testing.T, words []uint64, d Deltas, width uint, exp
 		requireSameBits(t, "Ramp", wantInts, gotInts)
 
 		in := place(c.in, c.atEnd, words)
+		addShiftedGeneric(wantInts, words, d.Shift)
+		AddShifted(gotInts, in, d.Shift)
+		requireSameBits(t, "AddShifted", wantInts, gotInts)
+
 		want, got := make([]float64, n), output[float64](c, n)
 		scaleGeneric(want, reinterpret[int64](words), divisor)
 		Scale(got, reinterpret[int64](in), divisor)
