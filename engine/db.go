@@ -364,6 +364,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.DisableRollups = db.opts.DisableRollups
 	o.ColumnarHistograms = func() bool { return db.useEncoding(&db.encodings.histograms) }
 	o.DenseBlocks = func() bool { return db.useEncoding(&db.encodings.dense) }
+	o.SharedRollups = func() bool { return db.useEncoding(&db.encodings.rollups) }
 	o.PlainStarts = !db.opts.ReadTemporality
 	o.Bucket = db.bucket
 	o.InitialLayout = func() (int, string) { return db.set.Base, db.set.PairLabel }

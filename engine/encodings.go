@@ -28,7 +28,7 @@ type blockEncoding struct {
 
 // blockEncodings are the optional encodings of a DB.
 type blockEncodings struct {
-	histograms, dense blockEncoding
+	histograms, dense, rollups blockEncoding
 	// standalone is false for a cluster node, and for recoveries and other tools, which lack the server's settings.
 	standalone bool
 }
@@ -45,6 +45,11 @@ func (db *DB) initEncodings() {
 		level:   LevelDenseBlocks,
 		message: "blocks are stored in the previous, larger format until the feature level can be raised",
 		hold:    db.upgradeHold, // Nearly every store needs this level, so embedders get the time for a rollback too.
+	}
+	db.encodings.rollups = blockEncoding{
+		level:   LevelSharedRollups,
+		message: "rollups are stored in the previous, larger format until the feature level can be raised",
+		hold:    db.upgradeHold,
 	}
 }
 
@@ -63,6 +68,7 @@ func (db *DB) useEncoding(e *blockEncoding) bool {
 func (db *DB) upgradeEncodings(ctx context.Context) error {
 	db.upgradeEncoding(ctx, &db.encodings.histograms)
 	db.upgradeEncoding(ctx, &db.encodings.dense)
+	db.upgradeEncoding(ctx, &db.encodings.rollups)
 	return nil
 }
 

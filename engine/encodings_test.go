@@ -121,6 +121,39 @@ func TestDenseBlocksWaitForHold(t *testing.T) {
 	}
 }
 
+// TestRollupsAreConvertedAfterHold covers a store without new data, so that only its old rollups need the level.
+func TestRollupsAreConvertedAfterHold(t *testing.T) {
+	f := newFixture(t, Options{Shards: 1, MaxLevel: new(LevelDenseBlocks)})
+	jitter := rand.New(rand.NewPCG(1, 1))
+	var ts []int64
+	for i := range int64(2000) {
+		ts = append(ts, start.Truncate(24*time.Hour).AddDate(0, 0, -1).UnixMilli()+30_000*i+jitter.Int64N(50))
+	}
+	for series := range 60 {
+		f.append(floats(labels.FromStrings("__name__", fmt.Sprint("zero", series)), ts, make([]float64, len(ts))))
+	}
+	f.flush()
+	rollupBytes := func() int64 {
+		require.NoError(t, f.Maintain(t.Context()))
+		return f.Stats().RollupBytes[shard.Hot]
+	}
+	old := rollupBytes()
+	require.NotZero(t, old)
+
+	f.opts.MaxLevel = nil
+	f.upgrade()
+	require.Equal(t, old, rollupBytes())
+	require.Equal(t, LevelDenseBlocks, f.set.Level())
+
+	f.close()
+	f.clock.Advance(levelHoldDuration)
+	f.opts.WarmAfter = 2 * levelHoldDuration
+	f.open()
+	require.Less(t, rollupBytes(), old)
+	require.NotZero(t, rollupBytes())
+	require.Equal(t, LevelSharedRollups, f.set.Level())
+}
+
 // TestRecoveryKeepsLevel has a recovery write the samples of the WAL to blocks.
 func TestRecoveryKeepsLevel(t *testing.T) {
 	dir, _ := killedFolder(t)
@@ -149,7 +182,7 @@ func TestDenseBlocksSurviveTierSplitAndRestore(t *testing.T) {
 		require.NoError(t, err)
 	}
 	x.moveToTier()
-	require.Equal(t, LevelDenseBlocks, x.db.set.Level())
+	require.Equal(t, LevelSharedRollups, x.db.set.Level())
 	require.NoError(t, splitTo(x.db, 3))
 	x.moveToTier()
 
@@ -158,7 +191,7 @@ func TestDenseBlocksSurviveTierSplitAndRestore(t *testing.T) {
 	_, err = Restore(t.Context(), x.fs, "backups/b", "restored")
 	require.NoError(t, err)
 	require.NoError(t, compareDir(x.fs, "restored", x.now))
-	require.Equal(t, `{"version":12`, formatOf(t, x.fs, "restored"))
+	require.Equal(t, `{"version":13`, formatOf(t, x.fs, "restored"))
 
 	maps.DeleteFunc(x.now.samples, func(series string, _ map[int64]uint64) bool { return strings.Contains(series, `"target1"`) })
 	restoreTier(t, x.store, TierRestoreOptions{}, x.now)

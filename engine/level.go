@@ -25,8 +25,9 @@ const (
 
 	LevelWebhooksAndTemporality = 10 // stored rules may have webhooks, and start timestamps may record a temporality
 	LevelDenseBlocks            = 11 // blocks and rollup files may use version 2 of their format, with shared timestamps
+	LevelSharedRollups          = 12 // rollup files may use version 3 of their format, in which series share timestamps
 
-	LevelNewest = LevelDenseBlocks // highest level that this binary supports; equals datadir.LevelNewest
+	LevelNewest = LevelSharedRollups // highest level that this binary supports; equals datadir.LevelNewest
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -136,7 +137,7 @@ func TestTierAndBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTierServer(t)
 		s.awaitTiered()
-		if s.set.Level() != LevelDenseBlocks { // for the rollups; see also TestRestoreTierKeepsLevels
+		if s.set.Level() != LevelSharedRollups { // for the rollups; see also TestRestoreTierKeepsLevels
 			t.Errorf("the feature level is %d", s.set.Level())
 		}
 
@@ -365,6 +366,11 @@ func TestRetentionBytesCountsTieredBlocks(t *testing.T) {
 		s.awaitTiered()
 		st := s.Stats()
 		total := st.Tier.Bytes + st.BlockBytes[shard.Cold]
+		var newer int64 // the part of total in the second window
+		for _, sh := range s.shards() {
+			b := slices.MaxFunc(sh.Blocks(), func(a, b shard.BlockRef) int { return cmp.Compare(a.MinT, b.MinT) })
+			newer += b.Object.Size + b.Bytes + b.RollupBytes
+		}
 		s.more = func(o *Options) { o.RetentionBytes = total * 76 / 100 }
 		s.restart()
 		s.wait(3 * time.Minute)
@@ -373,7 +379,7 @@ func TestRetentionBytesCountsTieredBlocks(t *testing.T) {
 		}
 		s.must(s.verify())
 
-		s.more = func(o *Options) { o.RetentionBytes = total * 49 / 100 }
+		s.more = func(o *Options) { o.RetentionBytes = newer + (total-newer)/50 }
 		s.restart()
 		s.wait(time.Hour + 3*time.Minute) // including the grace period
 		for k := range s.want {

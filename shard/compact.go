@@ -46,7 +46,7 @@ type compactor struct {
 //  4. It rewrites blocks in which the series of a retention rule have expired.
 //  5. It rewrites blocks that have many deleted samples.
 //  6. It halves the wide blocks that retention has reached.
-//  7. It builds missing rollups.
+//  7. It builds missing rollups, and rebuilds outdated ones.
 //
 // Each step replaces the manifest once, so a crash between two steps leaves nothing to repair.
 //

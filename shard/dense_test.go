@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // scrapeTimes returns the timestamps of a target from time 0 on, with up to 50 ms of jitter.
@@ -106,27 +105,4 @@ func TestReplicasWithAndWithoutDenseBlocks(t *testing.T) {
 
 	require.Equal(t, 1, tiers.tierAll())
 	check()
-}
-
-//tier:basic,arm64
-func TestShortSeriesHaveNoRollups(t *testing.T) {
-	for _, test := range []struct {
-		interval, end int64
-		hasRollups    bool
-	}{
-		{30_000, 8 * hourMillis, false},
-		{30_000, 13 * hourMillis, true},
-		{5_000, 8 * hourMillis, true},
-	} {
-		w, r := newDaysWorld(t, 1)
-		w.writeEvery("a", "0", 0, test.end, test.interval)
-		w.now = 10 * dayMillis
-		w.maintain(r)
-		require.Equal(t, test.hasRollups, w.compareWindows(r, hourly()).RolledUp > 0, "%+v", test)
-		files := rollupFiles(w, r)
-		require.Len(t, files, 1)
-		file, err := vfs.ReadFile(r.fs, files[0])
-		require.NoError(t, err)
-		require.Equal(t, test.hasRollups, len(file) > 100, "%d bytes", len(file))
-	}
 }

@@ -56,6 +56,9 @@ type Options struct {
 	// DenseBlocks is called when a block or its rollups would benefit from version 2 of their format, and reports whether
 	// they may use it. Older releases cannot read it. Nil means no.
 	DenseBlocks func() bool
+	// SharedRollups is called before a rollup file is written and while one is outdated. It reports whether rollup files may use
+	// version 3 of their format, in which series share timestamps. Older releases cannot read it. Nil means no.
+	SharedRollups func() bool
 	// FlushFiles is the maximum number of blocks that a flush writes at a time. Default and
 	// maximum: 32.
 	FlushFiles int

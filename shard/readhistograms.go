@@ -99,8 +99,12 @@ func (r *histogramReader) clear() {
 	clear(r.sources)
 	r.plain.reset()
 	r.out.release()
-	r.s, r.dst, r.rollups.part = nil, nil, nil
-	r.parts, r.sources, r.stale = r.parts[:0], r.sources[:0], r.stale[:0]
+	r.s = nil
+	r.dst = nil
+	r.rollups.release()
+	r.parts = r.parts[:0]
+	r.sources = r.sources[:0]
+	r.stale = r.stale[:0]
 }
 
 // list finds the sources and the stale markers in the selection's range.

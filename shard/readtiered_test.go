@@ -63,6 +63,7 @@ func TestTieredDashboardsStayLocal(t *testing.T) {
 	w := newTierWorld(days)
 	w.writeKinds("a", 0, 4*dayMillis)
 	w.writeEvery("a", "sparse", 0, 4*dayMillis, 40*60_000)
+	w.writeEvery("a", "large enough for the budget", 0, 4*dayMillis, 30_000)
 	w.writeEvery("a", "across blocks", 2*dayMillis-70_000, 2*dayMillis+40_000, 30_000)
 	w.now = 10 * dayMillis
 	w.maintain(r)
@@ -93,7 +94,7 @@ func TestTieredDashboardsStayLocal(t *testing.T) {
 		all := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}
 		_, err := r.Exemplars(t.Context(), all)
 		w.must(err)
-		if kinds, err := r.LabelValues(t.Context(), "kind", all); err != nil || len(kinds) != 6 {
+		if kinds, err := r.LabelValues(t.Context(), "kind", all); err != nil || len(kinds) != 7 {
 			t.Errorf("label values %v, %v", kinds, err)
 		}
 	})

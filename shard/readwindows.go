@@ -148,7 +148,7 @@ func (r *windowReader) clear() {
 	r.s = nil
 	r.dst = nil
 	r.senders = nil
-	r.rollups.part = nil
+	r.rollups.release()
 	r.reducer.Release()
 }
 

@@ -5,35 +5,33 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/block"
-	"github.com/strandline-db/strandline/shard/internal/rollup"
+	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // The rollups of a block are an index in a file next to it. The file is not part of the manifest,
-// backups or snapshots. It is rebuilt if it is missing or corrupt, and queries read the block meanwhile.
+// backups or snapshots. It is rebuilt if it is missing, corrupt or outdated, and queries read the block meanwhile.
 const (
 	// rollupSuffix replaces blockSuffix. Versions without rollups remove unlisted *.tbl files.
 	rollupSuffix = ".rollup.tbl"
 
-	// A block gets rollups if it covers this much time, and if its series have this many samples on
+	// A local block gets rollups if it covers this many buckets, and if its series have this readCost on
 	// average. Smaller blocks are quick to read and are soon compacted.
-	minRollupSpan    = 3 * time.Hour
-	minRollupSamples = 150
+	minRollupBuckets    = 6
+	minRollupSeriesCost = 150
 
-	// A series gets rollups in a local block if it covers this many buckets, or has this many samples. Otherwise, they
-	// are about as large as its chunks, and hardly faster to read.
-	minSeriesBuckets = 12
-	minSeriesSamples = 4096
-
-	// rollupBudget is the number of samples after which one call of Maintain builds no more rollups,
+	// rollupSamplesPerRun is the number of samples after which one call of Maintain builds no more rollups,
 	// so that a backlog does not delay the compactions of other shards.
-	rollupBudget = 250_000_000
+	rollupSamplesPerRun = 250_000_000
+
+	rollupBufferBytes = 256 << 10
 )
 
 // rollupGrid returns the grid of a tier in milliseconds. Older data is viewed at larger steps.
@@ -90,23 +88,39 @@ func (bs *blockSet) scrubRollups(ctx context.Context, b *liveBlock, pace func(by
 	return paceErr
 }
 
-// buildRollups writes missing rollup files, for the newest blocks first.
+// isOutdated reports whether a rollup file has an earlier version than new files would.
+func (o *Options) isOutdated(file *block.Rollups) bool {
+	return file != nil && !file.CanShare() && o.sharesRollups()
+}
+
+func (o *Options) sharesRollups() bool { return o.SharedRollups != nil && o.SharedRollups() }
+
+// buildRollups writes the missing rollup files of local blocks and then replaces the outdated ones, for the newest blocks first.
 func (c *compactor) buildRollups(ctx context.Context) error {
 	if c.opts.DisableRollups {
 		return nil
 	}
-	blocks := slices.SortedFunc(slices.Values(c.view.blocks), func(a, b *liveBlock) int { return cmp.Compare(b.ref.MaxT, a.ref.MaxT) })
-	samplesLeft := int64(rollupBudget)
-	for _, b := range blocks {
+
+	var missing, outdated []*liveBlock
+	newestFirst := func(a, b *liveBlock) int { return cmp.Compare(b.ref.MaxT, a.ref.MaxT) }
+	for _, b := range slices.SortedFunc(slices.Values(c.view.blocks), newestFirst) {
+		isShort := uint64(b.ref.MaxT-b.ref.MinT) < uint64(minRollupBuckets*rollupGrid(b.ref.Tier))
+		switch file := b.rollups.Load(); {
+		case b.ref.Object != nil || b.bad.Load() != nil || isShort:
+		case file == nil:
+			missing = append(missing, b)
+		case c.opts.isOutdated(file):
+			outdated = append(outdated, b)
+		}
+	}
+
+	samplesLeft := int64(rollupSamplesPerRun)
+	for _, b := range slices.Concat(missing, outdated) {
 		if samplesLeft <= 0 {
 			break
 		}
-		if b.ref.Object != nil || b.rollups.Load() != nil || b.bad.Load() != nil || uint64(b.ref.MaxT-b.ref.MinT) < uint64(minRollupSpan.Milliseconds()) {
-			continue
-		}
 		err := b.r.Load()
-		if err == nil && b.ref.Samples >= minRollupSamples*int64(b.r.Meta().Series) &&
-			CheckSpace(c.opts.FS, c.opts.tierDir(b.ref.Tier), b.ref.Bytes/2+c.opts.Reserve) == nil {
+		if err == nil && c.canBuildRollups(b) {
 			samplesLeft -= b.ref.Samples
 			err = skipPostponed(c.opts.runJob(ctx, budget.JobRollup, func(ctx context.Context) error { return c.writeRollups(ctx, b) }))
 		}
@@ -117,54 +131,116 @@ func (c *compactor) buildRollups(ctx context.Context) error {
 	return nil
 }
 
+// canBuildRollups reports whether the rollups of a loaded block are worth a job, and fit on the disk.
+func (c *compactor) canBuildRollups(b *liveBlock) bool {
+	cost := readCost(b.ref.Bytes-b.ref.IndexBytes, b.ref.Samples)
+	return cost >= minRollupSeriesCost*int64(b.r.Meta().Series) &&
+		CheckSpace(c.opts.FS, c.opts.tierDir(b.ref.Tier), b.ref.Bytes/2+c.opts.Reserve) == nil
+}
+
+// writeRollups writes the rollup file of a local block, and replaces its current one, if any.
 func (c *compactor) writeRollups(ctx context.Context, b *liveBlock) error {
-	rb := &rollupBuilder{table: rollup.TableWriter{Grid: rollupGrid(b.ref.Tier)}}
-	if err := c.opts.writeRollupFile(ctx, rb, b.r, rollupName(b.path)); err != nil {
+	f, err := c.opts.createRollupFile(ctx, b.r, rollupName(b.path), localRollupPolicy(b.ref.Tier, b.ref.Bytes))
+	if err != nil {
+		return err
+	}
+
+	// An open file must not be replaced, because it can be reopened by its name. Queries read the block meanwhile.
+	if old := b.rollups.Swap(nil); old != nil {
+		if err := old.Close(); err != nil {
+			return errors.Join(err, f.Abort())
+		}
+	}
+	if err := c.opts.finishRollupFile(f); err != nil {
 		return err
 	}
 	return c.blocks.openRollups(b)
 }
 
 // writeTieredRollups writes the rollup file of a block that is tiered, or is about to be.
-func (o *Options) writeTieredRollups(ctx context.Context, r *block.Reader, name string) error {
+func (o *Options) writeTieredRollups(ctx context.Context, r *block.Reader, name string, objectBytes int64) error {
 	if err := r.Load(); err != nil {
 		return err
 	}
-	rb := &rollupBuilder{table: rollup.TableWriter{Grid: rollupGrid(Cold)}, everyChunk: true}
-	return o.writeRollupFile(block.Sequential(ctx), rb, r, name)
+	f, err := o.createRollupFile(block.Sequential(ctx), r, name, tieredRollupPolicy(objectBytes))
+	if err != nil {
+		return err
+	}
+	return o.finishRollupFile(f)
 }
 
-func (o *Options) writeRollupFile(ctx context.Context, rb *rollupBuilder, r *block.Reader, name string) error {
-	const bufferBytes = 256 << 10
-	const offsetBytes = 12 // per series: the size of its record, and its entry in the table of offsets
+// createRollupFile returns an unfinished file with the rollups of a loaded block. The size of compressed records is known only
+// once they are written, so it starts over with fewer rollups if they exceed the budget.
+func (o *Options) createRollupFile(ctx context.Context, r *block.Reader, name string, policy rollupPolicy) (storage.Writable, error) {
 	const encoderBytes = 2 << 20
-	memory := bufferBytes + encoderBytes + offsetBytes*int64(r.Meta().Series)
+	const offsetBytes = 12 // per series: the size of its record, and its entry in the table of offsets
+	memory := rollupBufferBytes + encoderBytes + offsetBytes*int64(r.Meta().Series)
 	if err := budget.Of(ctx).Reserve(memory); err != nil {
-		return err
+		return nil, err
 	}
 	defer budget.Of(ctx).Release(memory)
-	f, err := o.storage().Create(ctx, name)
-	if err != nil {
-		return err
-	}
+
+	rb := newRollupBuilder(policy, budget.Of(ctx), o.sharesRollups())
+	defer rb.times.release()
 	r = r.WithContext(block.OnePass(ctx))
-	buffered := bufio.NewWriterSize(f, bufferBytes)
+	for {
+		f, err := o.storage().Create(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		size, err := o.encodeRollups(ctx, f, rb, r)
+		if err != nil {
+			return nil, errors.Join(err, f.Abort())
+		}
+		if rb.budget.accepts(size - rb.histogramBytes) {
+			return f, nil
+		}
+
+		if err := f.Abort(); err != nil {
+			return nil, err
+		}
+		rb.startOver(size)
+	}
+}
+
+// encodeRollups writes the contents of a rollup file, and returns their size.
+func (o *Options) encodeRollups(ctx context.Context, f io.Writer, rb *rollupBuilder, r *block.Reader) (size int64, err error) {
+	counter := &countingWriter{w: f}
+	buffered := bufio.NewWriterSize(counter, rollupBufferBytes)
 	w := block.NewRollupWriter(buffered, r)
-	if o.DenseBlocks != nil && o.DenseBlocks() {
+	switch {
+	case rb.sharing:
+		err = w.EnableSharing()
+	case o.DenseBlocks != nil && o.DenseBlocks():
 		err = w.Compress()
 	}
-	if err == nil {
-		err = rb.write(w, r, budget.JobOf(ctx))
-	}
-	if err == nil {
-		err = buffered.Flush()
-	}
-	if err == nil {
-		o.fail("rollups-before-finish")
-		err = f.Finish() // the name need not be durable
-	}
 	if err != nil {
+		return 0, err
+	}
+
+	if err := rb.write(w, r, budget.JobOf(ctx)); err != nil {
+		return 0, err
+	}
+	err = buffered.Flush()
+	return counter.bytes, err
+}
+
+func (o *Options) finishRollupFile(f storage.Writable) error {
+	o.fail("rollups-before-finish")
+	if err := f.Finish(); err != nil { // The name need not be durable.
 		return errors.Join(err, f.Abort())
 	}
 	return nil
+}
+
+// countingWriter counts the bytes that are written to w.
+type countingWriter struct {
+	w     io.Writer
+	bytes int64
+}
+
+func (c *countingWriter) Write(b []byte) (int, error) {
+	n, err := c.w.Write(b)
+	c.bytes += int64(n)
+	return n, err
 }

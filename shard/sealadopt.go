@@ -18,13 +18,19 @@ import (
 
 // SyncObjects brings the blocks in line with the seals that have been flushed. If tiered is true, each
 // adopted object replaces the blocks that its seal covers, and only its index and rollups stay on disk.
-// Otherwise, all objects are downloaded. It also restores corrupt index files and missing rollups.
+// Otherwise, all objects are downloaded. It also restores corrupt index files and missing rollups. If no other work is due,
+// it rebuilds the outdated rollups of one block.
 //
 // Every object is downloaded and verified before a block is removed. A window that fails keeps its
 // blocks, and does not hold up the others unless the store is unavailable. Only one call may run at a time.
 func (s *Shard) SyncObjects(ctx context.Context, tiered bool) error {
+	due := s.tierer.dueReplacements(tiered)
+	if len(due) == 0 && tiered {
+		return s.tierer.updateRollups(ctx)
+	}
+
 	var errs []error
-	for _, r := range s.tierer.dueReplacements(tiered) {
+	for _, r := range due {
 		err := s.opts.runJob(ctx, budget.JobTierDownload, func(ctx context.Context) error { return s.tierer.replace(ctx, r) })
 		if err == nil && r.tiered && r.name != "" && slices.ContainsFunc(s.tierer.dueReplacements(true), func(x replacement) bool { return x.seal.Index == r.seal.Index }) {
 			err = errors.New("the new index or rollup file cannot be read; check the disk") // or it would be downloaded again and again
@@ -80,6 +86,44 @@ func (t *tierer) dueReplacements(tiered bool) (due []replacement) {
 		}
 	}
 	return due
+}
+
+// updateRollups downloads the newest object whose rollups are outdated, if there is one, and replaces its local files. The
+// old rollups remain usable, so it does not fail if the object is unavailable permanently or the disk is full.
+func (t *tierer) updateRollups(ctx context.Context) error {
+	b, seal := t.nextOutdatedRollups()
+	if b == nil {
+		return nil
+	}
+
+	r := replacement{seal: seal, name: b.ref.Name, tiered: true}
+	err := t.opts.runJob(ctx, budget.JobTierDownload, func(ctx context.Context) error { return t.replace(ctx, r) })
+	switch {
+	case err == nil || outOfSpace(err) || errors.Is(err, budget.ErrPostponed):
+		return nil
+	case errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived):
+		b.keepsRollups.Store(true)
+		t.opts.Logger.Warn("failed to download a block to convert its rollups; they keep their previous, larger format",
+			"shard", t.opts.ID, "key", b.ref.Object.Key, "err", err)
+		return nil
+	}
+	return fmt.Errorf("shard %d, converting the rollups between %s: %w", t.opts.ID, model.Span(seal.MinT, seal.MaxT), err)
+}
+
+// nextOutdatedRollups returns the newest tiered block whose rollups are outdated, and its seal. The block is nil if there is none.
+func (t *tierer) nextOutdatedRollups() (next *liveBlock, seal Seal) {
+	seals := t.blocks.durable.Load().Seals
+	for _, b := range t.blocks.live.current().blocks { // They are not read.
+		isCandidate := b.ref.Object != nil && !b.keepsRollups.Load() && (next == nil || b.ref.MaxT > next.ref.MaxT)
+		if !isCandidate || !t.opts.isOutdated(b.rollups.Load()) {
+			continue
+		}
+		if s := seals.find(b.ref.Seal); s != nil && s.Block != nil {
+			next = b
+			seal = *s
+		}
+	}
+	return next, seal
 }
 
 // stagedFiles are the local files of an object.
@@ -154,7 +198,7 @@ func (t *tierer) strip(ctx context.Context, s Seal, file string, to stagedFiles)
 	if err := r.WriteIndex(ctx, t.opts.storage(), to.block, s.Block.Object.block(), descriptor); err != nil || t.opts.DisableRollups {
 		return stagedFiles{block: to.block}, err
 	}
-	return to, t.opts.writeTieredRollups(ctx, r, to.rollups)
+	return to, t.opts.writeTieredRollups(ctx, r, to.rollups, s.Block.Object.Size)
 }
 
 // commit replaces the blocks with the staged files, unless the replacement has become obsolete.

@@ -22,9 +22,11 @@ type liveBlock struct {
 	identity uint64
 	// rollups is nil while the block has no usable rollup file.
 	rollups atomic.Pointer[block.Rollups]
-	refs    atomic.Int64
-	bad     atomic.Pointer[error] // it is damaged; see suspect
-	dead    atomic.Bool           // no manifest names it any more
+	// keepsRollups is set if outdated rollups cannot be rebuilt, because the block's object is missing or archived.
+	keepsRollups atomic.Bool
+	refs         atomic.Int64
+	bad          atomic.Pointer[error] // it is damaged; see suspect
+	dead         atomic.Bool           // no manifest names it any more
 	// replicaLabel is the last result of hasLabel, or nil.
 	replicaLabel atomic.Pointer[labelPresence]
 	// outdated is set if the block is due to be rewritten, which only a new seal of its window can do.

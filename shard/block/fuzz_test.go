@@ -123,6 +123,7 @@ func FuzzRollups(f *testing.F) {
 		putFile(t, fs, "r", b)
 		x, err := r.OpenRollups(storage.Local{FS: fs}, "r")
 		if err == nil {
+			_, _ = x.Shared(t.Context(), 0, uint32(len(b)%4)) // It must not panic.
 			ord := 0
 			err = errors.Join(x.Verify(t.Context(), func(size int) error {
 				ord++

@@ -41,10 +41,11 @@ func (x *Rollups) readGroup(ctx context.Context, first uint32, cache *Cache) (*r
 // readOffsets fills dst with the offsets that delimit consecutive ranges of the file, of which there are total. They must be
 // in one offset page. The ranges after the last are empty.
 func (x *Rollups) readOffsets(ctx context.Context, dst []uint64, first, total uint32, cache *Cache) error {
-	pageFirst := first / offsetsPerPage * offsetsPerPage
+	perPage := rangesPerPage(x.version)
+	pageFirst := first / perPage * perPage
 	page := place{
-		off: x.offsets + int64(first/offsetsPerPage)*(8*(offsetsPerPage+1)+sectionFixed),
-		len: 8*(min(total-pageFirst, offsetsPerPage)+1) + sectionFixed,
+		off: x.offsets + int64(first/perPage)*int64(8*(perPage+1)+sectionFixed),
+		len: 8*(min(total-pageFirst, perPage)+1) + sectionFixed,
 	}
 	offsets, err := load(ctx, cache, cacheKey{x.id, page.off}, func() ([]byte, int, error) {
 		b, err := readPacked(boundFile{x.f, ctx}, x.path, page, nil)
@@ -89,7 +90,10 @@ func (x *Rollups) readPlainGroup(ctx context.Context, g *recordGroup, cache *Cac
 		if err != nil {
 			return err
 		}
-		record, err := x.recordIn(section, g.first+i, off)
+		if section[0] != sectionRaw {
+			return x.corrupt(off, errFormat)
+		}
+		record, err := x.recordIn(section[1:], g.first+i, off)
 		if err != nil {
 			return err
 		}
@@ -100,10 +104,17 @@ func (x *Rollups) readPlainGroup(ctx context.Context, g *recordGroup, cache *Cac
 	return nil
 }
 
-// readCompressedGroup reads a group of version 2.
+// readGroupOffsets fills dst with the offsets of a group in version 2 or 3: those of its large records, of the section with
+// the others, of its shared section, and of its end. dst may omit the later ones.
+func (x *Rollups) readGroupOffsets(ctx context.Context, dst []uint64, group uint32, cache *Cache) error {
+	ranges := rangesPerGroup(x.version)
+	return x.readOffsets(ctx, dst, group*ranges, groupCount(x.series)*ranges, cache)
+}
+
+// readCompressedGroup reads a group of version 2 or 3.
 func (x *Rollups) readCompressedGroup(ctx context.Context, g *recordGroup, cache *Cache) error {
-	var offsets [3]uint64 // of the large records, of the group's section, and of its end
-	if err := x.readOffsets(ctx, offsets[:], g.first/groupRecords*2, groupCount(x.series)*2, cache); err != nil {
+	var offsets [3]uint64
+	if err := x.readGroupOffsets(ctx, offsets[:], g.first/groupRecords, cache); err != nil {
 		return err
 	}
 	at := place{int64(offsets[1]), uint32(offsets[2] - offsets[1])}
@@ -143,10 +154,10 @@ func (g *recordGroup) decode(b []byte, records uint32) bool {
 	return !r.Bad && len(g.data) == int(g.bounds[records])
 }
 
-// recordIn returns the record in a verified section, which is stored at off and must be that of a series.
+// recordIn returns the record in the contents of a section, which is stored at off and must be that of a series.
 func (x *Rollups) recordIn(section []byte, ord uint32, off int64) ([]byte, error) {
 	r := varint.Reader{B: section}
-	if r.Byte() != sectionRaw || r.Uvarint() != uint64(ord) || r.Bad {
+	if r.Uvarint() != uint64(ord) || r.Bad {
 		return nil, x.corrupt(off, errFormat)
 	}
 	return r.B, nil

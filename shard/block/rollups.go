@@ -17,8 +17,6 @@ import (
 const (
 	rollupMagic      = "SLRU"
 	rollupFooterSize = 36
-	// An offset page locates this many sections in version 1, or ranges in version 2.
-	offsetsPerPage = 512
 	// Consecutive records are read and cached in groups of this many, except for the large ones.
 	groupRecords = 32
 	// Large records up to this size are cached, because reading them costs more than decoding them.
@@ -29,7 +27,19 @@ const (
 const (
 	plainRollups      = 1 // every record is a section
 	compressedRollups = 2 // the small records of a group are one compressed section
+	sharingRollups    = 3 // records can refer to shared data, and large ones can be compressed
 )
+
+// rangesPerGroup returns the number of ranges of the file that a group of records has, in version 2 or 3.
+func rangesPerGroup(version uint32) uint32 {
+	if version == sharingRollups {
+		return 3
+	}
+	return 2
+}
+
+// rangesPerPage returns the number of ranges that an offset page locates. No group spans two pages.
+func rangesPerPage(version uint32) uint32 { return 512 - 512%rangesPerGroup(version) }
 
 var errOtherBlock = errors.New("the rollups belong to a different block")
 
@@ -54,7 +64,11 @@ type Rollups struct {
 	series  uint32
 	version uint32
 	groups  recent[recordGroup]
+	shared  recent[sharedSection]
 }
+
+// CanShare reports whether the file has the version that RollupWriter.EnableSharing selects.
+func (x *Rollups) CanShare() bool { return x.version == sharingRollups }
 
 // OpenRollups opens the block's rollup file, which shares the block's cache. A file that was written
 // for a different block is reported as corrupt.
@@ -97,7 +111,7 @@ func (x *Rollups) readFooter(block *Reader) error {
 		return x.corrupt(at, errMagic)
 	case crc32.Checksum(foot[:32], castagnoli) != le.Uint32(foot[32:]):
 		return x.corrupt(at, errChecksum)
-	case x.version != plainRollups && x.version != compressedRollups:
+	case x.version < plainRollups || x.version > sharingRollups:
 		return x.corrupt(at, errVersion)
 	case le.Uint64(foot[24:]) != identity:
 		return x.corrupt(at, errOtherBlock)
@@ -136,17 +150,39 @@ func (x *Rollups) record(ctx context.Context, g *recordGroup, ord uint32, buf *[
 	at := place{int64(g.offsets[i]), uint32(g.offsets[i+1] - g.offsets[i])}
 	if cache != nil && at.len >= sectionFixed && at.len <= cachedRecord {
 		b, err = load(ctx, cache, cacheKey{x.id, at.off}, func() ([]byte, int, error) {
-			b, err := readPacked(f, x.path, at, nil)
+			b, err := readSection(f, x.path, at, x.dec)
 			return b, cap(b), err
 		})
 	} else {
-		b, err = readPacked(f, x.path, at, *buf)
-		*buf = b
+		b, err = x.readLargeRecord(f, at, buf)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return x.recordIn(b, ord, at.off)
+}
+
+// readLargeRecord is readSection into *buf, which it replaces if it is too small.
+func (x *Rollups) readLargeRecord(f boundFile, at place, buf *[]byte) ([]byte, error) {
+	stored, err := readPacked(f, x.path, at, *buf)
+	if err != nil {
+		return nil, err
+	}
+	*buf = stored
+	if stored[0] == sectionRaw {
+		return stored[1:], nil
+	}
+	if stored[0] != sectionZstd {
+		return nil, x.corrupt(at.off, errFormat)
+	}
+
+	// The contents follow the stored bytes, so that one buffer is enough.
+	both, err := x.dec.DecodeAll(stored[1:], stored)
+	if err != nil {
+		return nil, x.corrupt(at.off, err)
+	}
+	*buf = both
+	return both[len(stored):], nil
 }
 
 // Verify checks all checksums. It calls read with the size of each record, and stops if that fails.
@@ -157,6 +193,9 @@ func (x *Rollups) Verify(ctx context.Context, read func(bytes int) error) (err e
 	for ord := uint32(0); ord < x.series && err == nil; ord++ {
 		if ord%groupRecords == 0 {
 			if g, _, err = x.readGroup(ctx, ord, offsets); err != nil {
+				return err
+			}
+			if err := x.verifyShared(ctx, ord/groupRecords, offsets, read); err != nil {
 				return err
 			}
 		}

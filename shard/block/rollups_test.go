@@ -15,15 +15,18 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-func rollupVersions() []int { return []int{plainRollups, compressedRollups} }
+func rollupVersions() []int { return []int{plainRollups, compressedRollups, sharingRollups} }
 
 // encodeRollups returns the rollup file of a block.
 func encodeRollups(t testing.TB, r *Reader, version int, record func(ord int) []byte) []byte {
 	t.Helper()
 	var file bytes.Buffer
 	w := NewRollupWriter(&file, r)
-	if version == compressedRollups {
+	switch version {
+	case compressedRollups:
 		require.NoError(t, w.Compress())
+	case sharingRollups:
+		require.NoError(t, w.EnableSharing())
 	}
 	for ord := range r.Meta().Series {
 		require.NoError(t, w.Add(record(ord)))
@@ -35,7 +38,7 @@ func encodeRollups(t testing.TB, r *Reader, version int, record func(ord int) []
 // TestRollupRecordsOfAllSizes covers groups of records, single cached records and uncached ones, in several offset pages.
 func TestRollupRecordsOfAllSizes(t *testing.T) {
 	rng, fs := rand.New(rand.NewPCG(1, 1)), vfs.NewMem()
-	in := make([]sample, offsetsPerPage/2*groupRecords+groupRecords+3)
+	in := make([]sample, rangesPerPage(compressedRollups)/2*groupRecords+groupRecords+3)
 	for i := range in {
 		in[i].key = model.AppendKeyLabel(nil, "n", fmt.Sprintf("%05d", i))
 	}
@@ -61,6 +64,68 @@ func TestRollupRecordsOfAllSizes(t *testing.T) {
 		require.NoError(t, x.Verify(t.Context(), func(int) error { return nil }))
 		require.NoError(t, x.Close())
 	}
+}
+
+// TestRollupsShareDataAndCompressLargeRecords includes groups without shared data, and records that are too large for the cache.
+func TestRollupsShareDataAndCompressLargeRecords(t *testing.T) {
+	fs := vfs.NewMem()
+	in := make([]sample, 4*groupRecords)
+	for i := range in {
+		in[i].key = model.AppendKeyLabel(nil, "n", fmt.Sprintf("%05d", i))
+	}
+	writeBlock(t, fs, "b", 0, in)
+	r := openBlock(t, fs, "b")
+
+	rng := rand.New(rand.NewPCG(1, 1))
+	large := make([]byte, 8*cachedRecord)
+	for i := range large {
+		large[i] = byte(rng.IntN(8))
+	}
+	var file bytes.Buffer
+	w := NewRollupWriter(&file, r)
+	require.NoError(t, w.EnableSharing())
+	shared := map[[2]uint32]string{}
+	for ord := range in {
+		record := []byte(nil)
+		if ord%(2*groupRecords) < 3 {
+			group, offset := w.Share(fmt.Append(nil, "times of ", ord))
+			shared[[2]uint32{group, offset}] = fmt.Sprint("times of ", ord)
+			record = large
+		}
+		require.NoError(t, w.Add(record))
+	}
+	require.NoError(t, w.Finish(1))
+	require.Len(t, shared, 6)
+	require.Less(t, file.Len(), len(shared)*len(large)/2)
+
+	open := func(contents []byte) *Rollups {
+		fs := vfs.NewMem()
+		putFile(t, fs, "r", contents)
+		x, err := r.OpenRollups(storage.Local{FS: fs}, "r")
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, x.Close()) })
+		return x
+	}
+	x := open(file.Bytes())
+	for at, want := range shared {
+		got, err := x.Shared(t.Context(), at[0], at[1])
+		require.NoError(t, err)
+		require.Equal(t, want, string(got))
+	}
+	var buf []byte
+	for ord := range uint32(3) {
+		got, err := x.Record(t.Context(), ord, &buf)
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(large, got))
+	}
+	for _, at := range [][2]uint32{{0, 1000}, {1, 0}, {4, 0}} {
+		_, err := x.Shared(t.Context(), at[0], at[1])
+		require.True(t, model.IsDamage(err), "%v: %v", at, err)
+	}
+
+	corrupt := slices.Clone(file.Bytes())
+	corrupt[bytes.LastIndex(corrupt, []byte("times of "))] ^= 1
+	require.True(t, model.IsDamage(open(corrupt).Verify(t.Context(), func(int) error { return nil })))
 }
 
 // goldenRecord returns an empty, a small or a large record. Never change it, because the files in testdata have its results.

@@ -11,8 +11,7 @@ import (
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
-// maxSmallRecord is the size in bytes up to which a record is compressed with its group. It is part of the format. Larger
-// records hardly compress, and a query decodes only a few of their columns.
+// maxSmallRecord is the size in bytes up to which a record is compressed with its group. It is part of the format.
 const maxSmallRecord = 1 << 10
 
 // RollupWriter writes the rollup file of a block.
@@ -24,22 +23,39 @@ type RollupWriter struct {
 	sizes  []byte // one uvarint per range
 	buf    []byte
 
-	enc *zstd.Encoder // nil for version 1
-	// These describe the group that is being filled in version 2.
+	version uint32
+	enc     *zstd.Encoder // nil for version 1
+	// These describe the group that is being filled in version 2 or 3.
 	entries    []byte
 	small      []byte
+	shared     []byte
 	largeBytes int
 }
 
 // NewRollupWriter starts the rollup file of a loaded block, in version 1 of the format.
 func NewRollupWriter(w io.Writer, block *Reader) *RollupWriter {
-	return &RollupWriter{w: w, block: block}
+	return &RollupWriter{w: w, block: block, version: plainRollups}
 }
 
 // Compress selects version 2 of the format, which older releases cannot read. It must be called before Add.
 func (w *RollupWriter) Compress() (err error) {
+	w.version = compressedRollups
 	w.enc, err = newEncoder(zstd.SpeedDefault)
 	return err
+}
+
+// EnableSharing is like Compress, but selects version 3, which Share requires.
+func (w *RollupWriter) EnableSharing() error {
+	err := w.Compress()
+	w.version = sharingRollups
+	return err
+}
+
+// Share stores data to which the next record and later ones can refer, and returns its location for Rollups.Shared.
+func (w *RollupWriter) Share(data []byte) (group, offset uint32) {
+	offset = uint32(len(w.shared))
+	w.shared = appendBytes(w.shared, data)
+	return uint32(w.series / groupRecords), offset
 }
 
 // Add writes the record of the next series. Every series must have one, which may be empty.
@@ -73,11 +89,20 @@ func (w *RollupWriter) Add(record []byte) error {
 
 // writeRecord writes a record as a section of its own, and returns the stored size.
 func (w *RollupWriter) writeRecord(ord int, record []byte) (int, error) {
-	w.buf = appendSection(w.buf[:0], append(binary.AppendUvarint(nil, uint64(ord)), record...), nil)
+	contents := append(binary.AppendUvarint(nil, uint64(ord)), record...)
+	if w.version == sharingRollups {
+		// A query decodes only a few columns of a record but decompresses all of it, so a small saving is not worth the time.
+		w.buf = appendSection(w.buf[:0], contents, w.enc)
+		if len(w.buf) <= len(contents)*3/4 {
+			return w.w.Write(w.buf)
+		}
+	}
+
+	w.buf = appendSection(w.buf[:0], contents, nil)
 	return w.w.Write(w.buf)
 }
 
-// endGroup writes the section of the pending group, if there is one.
+// endGroup writes the sections of the pending group, if there is one.
 func (w *RollupWriter) endGroup() error {
 	if len(w.entries) == 0 {
 		return nil
@@ -86,7 +111,17 @@ func (w *RollupWriter) endGroup() error {
 	w.buf = appendSection(w.buf[:0], body, w.enc)
 	w.addRange(w.largeBytes)
 	w.addRange(len(w.buf))
+
+	if w.version == sharingRollups {
+		start := len(w.buf)
+		if len(w.shared) > 0 {
+			w.buf = appendSection(w.buf, w.shared, w.enc)
+		}
+		w.addRange(len(w.buf) - start)
+	}
+
 	w.entries = body[:0]
+	w.shared = w.shared[:0]
 	w.small = w.small[:0]
 	w.largeBytes = 0
 	_, err := w.w.Write(w.buf)
@@ -114,11 +149,7 @@ func (w *RollupWriter) Finish(grid int64) error {
 	if err != nil {
 		return err
 	}
-	version := uint32(plainRollups)
-	if w.enc != nil {
-		version = compressedRollups
-	}
-	footer := binary.LittleEndian.AppendUint32([]byte(rollupMagic), version)
+	footer := binary.LittleEndian.AppendUint32([]byte(rollupMagic), w.version)
 	footer = binary.LittleEndian.AppendUint64(footer, offset)
 	footer = binary.LittleEndian.AppendUint32(footer, uint32(w.series))
 	footer = binary.LittleEndian.AppendUint32(footer, uint32(grid))
@@ -131,9 +162,10 @@ func (w *RollupWriter) Finish(grid int64) error {
 func (w *RollupWriter) writeOffsets() (offset uint64, _ error) {
 	var section []byte
 	sizes := varint.Reader{B: w.sizes}
-	for first := 0; first < w.ranges; first += offsetsPerPage {
+	perPage := int(rangesPerPage(w.version))
+	for first := 0; first < w.ranges; first += perPage {
 		w.buf = binary.LittleEndian.AppendUint64(w.buf[:0], offset)
-		for range min(offsetsPerPage, w.ranges-first) {
+		for range min(perPage, w.ranges-first) {
 			offset += sizes.Uvarint()
 			w.buf = binary.LittleEndian.AppendUint64(w.buf, offset)
 		}

@@ -2,8 +2,10 @@ package e2e
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -25,6 +28,7 @@ const (
 // TestReleasedClusterWithOldHistory upgrades a cluster of the latest release node by node and rolls it back, while it
 // receives writes. It has months of churned history from an HA pair, in the wide blocks of an earlier release. At each
 // step, all replicas must have the same hash and results, while each divides the blocks that the retention cutoff has reached.
+// Finally, the feature level is raised, which converts the rollups and prevents another rollback.
 //
 //tier:released
 func TestReleasedClusterWithOldHistory(t *testing.T) {
@@ -56,6 +60,10 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 	queriedDays := days - 5
 	query := url.Values{"query": {fmt.Sprintf("sum(count_over_time(churned[%dd]))", queriedDays)}, "time": {fmt.Sprint(today.Unix())}}
 	want := fmt.Sprintf(`{"metric":{},"value":[%d,"%d"]}`, today.Unix(), queriedDays*churnPods*int(day/churnInterval))
+	hourly := url.Values{"query": {"sum(rate(steady[1h]))"}, "step": {"1h"},
+		"start": {fmt.Sprint(today.Add(-time.Duration(queriedDays) * day).Unix())}, "end": {fmt.Sprint(today.Unix())}}
+	wantHourly := seriesOf(t, c.nodes[0].base, "query_range", hourly)
+	require.Len(t, wantHourly, 1)
 	l := newLedger()
 	first := time.Now().Add(-time.Hour).UnixMilli()
 	next := first
@@ -72,6 +80,7 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 		for _, n := range c.nodes {
 			l.check(t, n.base, first, next)
 			require.Equal(t, []string{want}, seriesOf(t, n.base, "query", query))
+			require.Equal(t, wantHourly, seriesOf(t, n.base, "query_range", hourly))
 		}
 	}
 
@@ -91,9 +100,42 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 	c.nodes[0].terminate(t)
 	check := start(t, *latest, "check", "data", filepath.Join(c.dir, "n1"))
 	require.NoError(t, check.awaitExit(t), "%s", check.wrote())
+	require.NotContains(t, c.rollupVersions(t), sharedRollupsVersion)
+
+	c.launch(t, 0)
+	c.await(t, 0)
+	c.replaceAll(t, program)
+	strand(t, "feature-level", "raise", fmt.Sprint(engine.LevelSharedRollups), "--server", c.nodes[0].base)
+	awaitMaintenance(t, "converted rollups", func() bool { return slices.Equal(c.rollupVersions(t), []uint32{sharedRollupsVersion}) })
+	for _, n := range c.nodes {
+		require.Equal(t, wantHourly, seriesOf(t, n.base, "query_range", hourly))
+	}
+
+	c.nodes[0].terminate(t)
+	c.programs[0] = *latest
+	c.launch(t, 0)
+	rejectsNewerFormat(t, c.nodes[0].child)
 }
 
-// churnedPairs returns the samples that both senders of an HA pair have for the pods of one day.
+const sharedRollupsVersion uint32 = 3
+
+// rollupVersions returns the distinct format versions of the cold rollup files of all nodes.
+func (c *trio) rollupVersions(t *testing.T) (versions []uint32) {
+	t.Helper()
+	names, err := filepath.Glob(filepath.Join(c.dir, "n?", "shards", "*", "cold", "*.rollup.tbl"))
+	require.NoError(t, err)
+	for _, name := range names {
+		const fromEnd = 32                              // see shard/block/FORMAT.md
+		if file, err := os.ReadFile(name); err == nil { // A compaction can remove it.
+			versions = append(versions, binary.LittleEndian.Uint32(file[len(file)-fromEnd:]))
+		}
+	}
+	slices.Sort(versions)
+	return slices.Compact(versions)
+}
+
+// churnedPairs returns the samples that both senders of an HA pair have for the pods of one day, and those of a
+// long-lived series.
 func churnedPairs(day int, midnight time.Time) (series []prompb.TimeSeries) {
 	const samples = int(24 * time.Hour / churnInterval)
 	for pod := range churnPods {
@@ -102,7 +144,7 @@ func churnedPairs(day int, midnight time.Time) (series []prompb.TimeSeries) {
 			series = append(series, containerSeries("churned", day*churnPods+pod, from, churnInterval, samples, "__replica__", replica))
 		}
 	}
-	return series
+	return append(series, containerSeries("steady", 0, midnight, time.Minute, 24*60))
 }
 
 // awaitOldestBlocks waits until the oldest block of each shard on node i meets a condition. That can take several runs of

@@ -31,7 +31,7 @@ type formatFile struct {
 const (
 	MaxShards = 1024
 	// LevelSplits and LevelNewest equal the feature levels in package engine.
-	LevelSplits, LevelNewest = 6, 11
+	LevelSplits, LevelNewest = 6, 12
 	formatVersion            = 1 // at feature level 0
 )
 

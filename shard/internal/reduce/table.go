@@ -13,11 +13,14 @@ import (
 // for which Aligned is true. It returns false, and adds nothing, if the table is malformed or is not
 // exact for the need.
 func (r *Reducer) AddTable(t *rollup.Table, from, to int, minT int64, stats *chunk.Stats) bool {
-	if r.need == model.NeedCounter && stats.Resets > 0 || r.need == model.NeedSum && slices.Contains(t.Ints(rollup.HasSum)[from:to], 0) {
+	raw := t.RawBuckets(from, to)
+	if !r.tableIsExact(t, from, to, raw, stats) {
 		return false
 	}
+
 	r.pad()
-	entries, nextStart, nextEnd := len(r.dst.T), r.nextStart, r.nextEnd
+	entries := len(r.dst.T)
+	nextStart, nextEnd := r.nextStart, r.nextEnd
 	s := tableScan{Reducer: r, table: t, times: t.Times(), values: t.Values(rollup.Last), counts: t.Ints(rollup.Count),
 		ends: r.need == model.NeedEnds || r.need == model.NeedCounter}
 	switch r.need {
@@ -29,12 +32,35 @@ func (r *Reducer) AddTable(t *rollup.Table, from, to int, minT int64, stats *chu
 		s.excess = t.Ints(rollup.Excess)
 		r.largest = max(r.largest, math.Abs(stats.Min), math.Abs(stats.Max))
 	}
-	if s.run(from, to, minT, stats.First); t.Err() != nil {
-		c := r.dst
-		c.T, c.V, c.N, r.nextStart, r.nextEnd = c.T[:entries], c.V[:entries], c.N[:entries], nextStart, nextEnd
+	s.addChunk(from, to, raw, minT, stats.First)
+
+	if t.Err() != nil {
+		r.dst.T = r.dst.T[:entries]
+		r.dst.V = r.dst.V[:entries]
+		r.dst.N = r.dst.N[:entries]
+		r.nextStart, r.nextEnd = nextStart, nextEnd
 		return false
 	}
 	r.dst.RolledUp += int64(stats.Count)
+	return true
+}
+
+// tableIsExact reports whether the rows [from, to) and their raw buckets have what the need requires of their chunk.
+func (r *Reducer) tableIsExact(t *rollup.Table, from, to int, raw []rollup.RawBucket, stats *chunk.Stats) bool {
+	resets := 0
+	for i := range raw {
+		if raw[i].Omitted() {
+			return false
+		}
+		resets += raw[i].Resets
+	}
+
+	switch r.need {
+	case model.NeedCounter:
+		return resets == stats.Resets
+	case model.NeedSum:
+		return !slices.Contains(t.Ints(rollup.HasSum)[from:to], 0)
+	}
 	return true
 }
 
@@ -57,6 +83,48 @@ type tableScan struct {
 	aggregate float64 // their minimum, maximum or sum
 }
 
+// addChunk adds the rows [from, to), whose first sample is at minT and has the value first. The rows between two raw
+// buckets are treated like a chunk of their own.
+func (s *tableScan) addChunk(from, to int, raw []rollup.RawBucket, minT int64, first float64) {
+	for i := range raw {
+		if from < raw[i].Row {
+			s.run(from, raw[i].Row, minT, first)
+		}
+		s.addRawBucket(&raw[i])
+
+		from = raw[i].Row + 1
+		if from == to {
+			return
+		}
+		minT = rollup.Line(s.times[from], s.table.Grid) + s.table.Offsets(rollup.First)[from]
+		if s.ends {
+			first = s.table.Values(rollup.First)[from]
+		}
+	}
+	s.run(from, to, minT, first)
+}
+
+func (s *tableScan) addRawBucket(b *rollup.RawBucket) {
+	t, v := s.table.Samples(b)
+	if s.need != model.NeedLast {
+		t, v, _ = dropStale(t, v, nil)
+	}
+
+	for len(t) > 0 {
+		end, inside := s.Cell(t[0])
+		n := 1
+		for n < len(t) && t[n] <= end {
+			n++
+		}
+		if inside {
+			s.addCell(t[:n], v[:n], int32(n), true)
+		}
+		t = t[n:]
+		v = v[n:]
+	}
+}
+
+// run adds rows that are not raw.
 func (s *tableScan) run(from, to int, minT int64, first float64) {
 	s.end, s.inside = s.Cell(minT)
 	s.addFirst(minT, first)
@@ -102,10 +170,18 @@ func (s *tableScan) aggregateOf(row int) float64 {
 func (s *tableScan) add(count int64, x float64) {
 	if s.excess != nil {
 		s.aggregate += x
-	} else if s.count == 0 || s.need == model.NeedMax && x > s.aggregate || s.need == model.NeedMin && x < s.aggregate {
+	} else if s.extremes != nil && (s.count == 0 || s.exceeds(x, s.aggregate)) {
 		s.aggregate = x
 	}
 	s.count += count
+}
+
+// exceeds reports whether x replaces an earlier minimum or maximum, as in Prometheus.
+func (s *tableScan) exceeds(x, earlier float64) bool {
+	if s.need == model.NeedMax {
+		return x > earlier || math.IsNaN(earlier)
+	}
+	return x < earlier || math.IsNaN(earlier)
 }
 
 // addFirst emits the first sample of the current cell, if it is needed. It must still be passed to add.
@@ -200,11 +276,12 @@ func (s *tableScan) tail(row int, age int64) (first rollup.Role, count int64, x 
 	}
 	first, count, x = rollup.Last, 1, s.values[row]
 	for ; count < min(int64(t.Depth), s.counts[row]) && t.Offsets(first + 1)[row] > -age; count++ {
-		switch first++; s.need {
-		case model.NeedMin:
-			x = min(x, t.Values(first)[row])
-		case model.NeedMax:
-			x = max(x, t.Values(first)[row])
+		first++
+		switch s.need {
+		case model.NeedMin, model.NeedMax:
+			if v := t.Values(first)[row]; s.exceeds(v, x) {
+				x = v
+			}
 		case model.NeedSum:
 			x += t.Values(first)[row]
 		}

@@ -15,10 +15,11 @@
 // rollup as in the raw data. That includes Grafana's $__rate_interval, which is the step plus one
 // scrape interval. Metric names and types are never consulted.
 //
-// A [Series] is the general form of a rollup. A [Table] holds the same information for buckets without
-// counter resets and NaNs, in columns that a query can decode selectively.
+// A [Table] is the rollup of some chunks of a block. It has one row per bucket, in columns that a query can decode
+// selectively, and shares its timestamps with other series. It keeps all samples of a bucket with a counter reset or a
+// stale marker, and needs none for a gap. A [Series] lists the kept samples instead.
 //
-// An [Interval] is a rollup that has replaced the raw samples, and a [Spreader] estimates the samples
+// An [Interval] is a Series that has replaced the raw samples, and a [Spreader] estimates the samples
 // that it has dropped. See ../../DOWNSAMPLING.md.
 //
 // FORMAT.md describes the encodings. The types of this package are not safe for concurrent use.
