@@ -172,6 +172,29 @@ func TestEveryBitPattern(t *testing.T) {
 }
 
 // TestHistogramsAndExemplars round-trips what is not a float.
+func TestReadReportsAbsenceOfExemplars(t *testing.T) {
+	f, b := newFixture(t, Options{}), pods("m", 0, 2, start)
+	b.Series[1].ETo = 1
+	b.Exemplars = []model.Exemplar{{T: start.UnixMilli(), Labels: model.AppendKeyLabel(nil, "trace", "1")}}
+	f.append(b)
+
+	for _, stage := range []string{"head", "block"} {
+		series := f.read()
+		for i, s := range b.Series {
+			if got := series[model.KeyLabels(s.Key).String()].NoExemplars; got != (i == 0) {
+				t.Errorf("%s: NoExemplars of series %d is %v", stage, i, got)
+			}
+		}
+		for _, c := range series {
+			c.Reset()
+			if c.NoExemplars {
+				t.Error("Reset has kept NoExemplars, which a remote series does not set")
+			}
+		}
+		f.flush()
+	}
+}
+
 func TestHistogramsAndExemplars(t *testing.T) {
 	f := newFixture(t, Options{})
 	ls := labels.FromStrings("__name__", "h")
