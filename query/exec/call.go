@@ -184,7 +184,11 @@ func (ev *evaluation) prometheusFunction(e *parser.Call, args []node, g grid) (n
 	}
 	if functions.Is(e, functions.Sorts) && g.end != g.start {
 		ev.notes.Add(annotations.NewSortInRangeQueryWarning(e.PositionRange()))
+		if ev.sortsMatrix && isRoot(e, ev.q.Stmt.Expr) {
+			return withoutSorting(e, args[0]), nil
+		}
 	}
+
 	return ev.list(traits{alike: true}, func(ctx context.Context) ([]series, error) {
 		in := make([][]series, len(args))
 		for i, n := range args {
@@ -198,6 +202,27 @@ func (ev *evaluation) prometheusFunction(e *parser.Call, args []node, g grid) (n
 		}
 		return ev.callSteps(ctx, e, in, g)
 	}), nil
+}
+
+// isRoot reports whether a call is the whole expression, apart from parentheses.
+func isRoot(e *parser.Call, root parser.Expr) bool {
+	if paren, ok := root.(*parser.ParenExpr); ok {
+		return isRoot(e, paren.Expr)
+	}
+	return root == parser.Expr(e)
+}
+
+// withoutSorting returns the series of a call to a sort function, in the order of its argument.
+func withoutSorting(e *parser.Call, arg node) node {
+	if !functions.Is(e, functions.ReturnsHistograms) {
+		return withoutHistograms(arg)
+	}
+	return &mapped{from: arg, fn: func(s *series) error {
+		if s.hists != nil {
+			return histogramFallback(e, fallbackResult)
+		}
+		return nil
+	}}
 }
 
 func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]series, g grid) ([]series, error) {

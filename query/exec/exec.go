@@ -102,6 +102,7 @@ type evaluation struct {
 	exhaustive   bool
 	typed        bool // series may have __type__ or __unit__ labels; see typedSeries
 	keepsLabels  bool // joins do not drop labels early; see missingLabels
+	sortsMatrix  bool // the order of the root's series does not affect the result of a range query
 	readers      []*selector
 	aggregations []*sharedAggregation
 	shared       int         // points in all copies
@@ -142,7 +143,7 @@ func Run(ctx context.Context, q *Query) (*Result, error) {
 	}
 	var v parser.Value
 	result := budget.Meter{Read: budget.Of(ctx)}
-	r, err := run(ctx, q, func(ctx context.Context, ev *evaluation, root node, g grid) (err error) {
+	r, err := run(ctx, q, true, func(ctx context.Context, ev *evaluation, root node, g grid) (err error) {
 		ev.resultBytes = footprint.Point
 		if v, err = ev.value(ctx, ev.merged(root, g), g, &result); err != nil {
 			result.ReleaseTo(0)
@@ -232,7 +233,7 @@ func withLabels(fn func(*Span) error) spanFunc {
 func eachSpan(ctx context.Context, q *Query, merge bool, fn spanFunc) (*Result, error) {
 	var span Span
 	called := false
-	return run(ctx, q, func(ctx context.Context, ev *evaluation, root node, g grid) error {
+	return run(ctx, q, false, func(ctx context.Context, ev *evaluation, root node, g grid) error {
 		if merge {
 			root = ev.merged(root, g)
 		}
@@ -261,14 +262,15 @@ type drainFunc func(ctx context.Context, ev *evaluation, root node, g grid) erro
 const maxHistogramRestarts = 4
 
 // run evaluates the query, and restarts whenever another subexpression has to fall back to the
-// Prometheus engine.
-func run(ctx context.Context, q *Query, drain drainFunc) (*Result, error) {
+// Prometheus engine. sortsMatrix means that drain sorts the result of a range query by its labels.
+func run(ctx context.Context, q *Query, sortsMatrix bool, drain drainFunc) (*Result, error) {
 	fallbacks := fallback.Set(maps.Clone(q.Fallbacks))
 	forget := q.Tracer.parts()
 	defer q.Prepared.prune()
 	exhaustive, typed, keepsLabels := q.StepStats, false, false
 	for restarts := 0; ; forget() {
-		r, err := attempt(ctx, &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive, typed: typed, keepsLabels: keepsLabels, ids: map[any]int{}}, drain)
+		ev := &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive, typed: typed, keepsLabels: keepsLabels, sortsMatrix: sortsMatrix, ids: map[any]int{}}
+		r, err := attempt(ctx, ev, drain)
 		if errors.Is(err, omittedSeries) && !exhaustive {
 			exhaustive = true
 			continue

@@ -53,10 +53,21 @@ func checkWithLimit(t *testing.T, store model.Reader, limit int, expr string, at
 
 func TestSparseSeriesDoNotFailTheSampleLimit(t *testing.T) {
 	store, at := noiseStore(50, 2000, 500), times{end: 2000 * 60_000, step: time.Minute}
-	for _, expr := range []string{"sum by (pod) (x)", "x / x", "topk by (pod) (1, x)", "quantile by (pod) (0.5, x)", "sort(x)", "x or x"} {
+	for _, expr := range []string{"sum by (pod) (x)", "x / x", "topk by (pod) (1, x)", "quantile by (pod) (0.5, x)", "abs(sort(x))", "x or x"} {
 		if why := checkWithLimit(t, store, 10_000, expr, at); !strings.Contains(why, "sparse series") {
 			t.Errorf("%s: the reason for the fallback is %q", expr, why)
 		}
+	}
+}
+
+// A sort inside the query would hold its input, and exceed the limit as in the previous test.
+func TestTopLevelSortOfRangeQueryHoldsNoInput(t *testing.T) {
+	store, at := noiseStore(50, 2000, 500), times{end: 2000 * 60_000, step: time.Minute}
+	for _, expr := range []string{"sort(x)", "(sort_desc(x))"} {
+		if why := checkWithLimit(t, store, 10_000, expr, at); why != "" {
+			t.Errorf("%s fell back: %s", expr, why)
+		}
+		newComparison(t, store, evaluations{}).compare("", expr, at) // also compares the annotations
 	}
 }
 
