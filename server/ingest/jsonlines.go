@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/server/internal/decimal"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
@@ -123,8 +124,6 @@ func (vs jsonValues) appendTo(b []byte) []byte {
 			b = append(b, ',')
 		}
 		switch bits := math.Float64bits(v); {
-		case !math.Signbit(v) && v < 1e6 && v == math.Trunc(v): // the same text as below, but faster
-			b = strconv.AppendInt(b, int64(v), 10)
 		case math.IsInf(v, 1):
 			b = append(b, `"Infinity"`...)
 		case math.IsInf(v, -1):
@@ -134,7 +133,7 @@ func (vs jsonValues) appendTo(b []byte) []byte {
 		case v != v:
 			b = fmt.Appendf(b, `"NaN:%016x"`, bits)
 		default:
-			b = strconv.AppendFloat(b, v, 'g', -1, 64)
+			b = decimal.AppendGeneral(b, v)
 		}
 	}
 	return append(b, ']')

@@ -2,8 +2,14 @@ package ingest
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/internal/decimal"
 )
 
 // A plain line has only labels, values and timestamps, in that order and without spaces. Nearly all lines of an export
@@ -18,26 +24,58 @@ func (l *jsonLine) isPlain() bool {
 	return len(l.Starts)+len(l.Histograms)+len(l.Exemplars) == 0 && l.Downsampled == nil && l.Temporality == "" && l.SampleTemporality == ""
 }
 
-// encodePlain returns the result of json.Marshal for a plain line, and a newline.
-func (l *jsonLine) encodePlain() ([]byte, error) {
-	metric, err := json.Marshal(l.Metric)
+// appendPlain appends the result of json.Marshal for a plain line, and a newline. It writes ls in place of l.Metric.
+func (l *jsonLine) appendPlain(b []byte, ls labels.Labels) ([]byte, error) {
+	const perLine, perLabel, perSample = 64, 4, 26 // typical sizes in bytes
+	b = slices.Grow(b, perLine+int(ls.ByteSize())+perLabel*ls.Len()+perSample*len(l.Values))
+	b, err := appendMetric(append(b, plainMetric...), ls)
 	if err != nil {
 		return nil, err
 	}
-	const perLine, perSample = 64, 24 // typical sizes in bytes
-	b := make([]byte, 0, perLine+len(metric)+perSample*len(l.Values))
-	b = append(b, plainMetric...)
-	b = append(b, metric...)
+
 	b = append(b, plainValues...)
 	b = l.Values.appendTo(b)
 	b = append(b, plainTimestamps+"["...)
-	for i, t := range l.Timestamps {
-		if i > 0 {
+	b = decimal.AppendInts(b, l.Timestamps)
+	return append(b, "]}\n"...), nil
+}
+
+// appendMetric appends the result of json.Marshal for a map of the labels.
+func appendMetric(b []byte, ls labels.Labels) ([]byte, error) {
+	start, escaped := len(b), false
+	b = append(b, '{')
+	ls.Range(func(l labels.Label) {
+		escaped = escaped || mayNeedEscapes(l.Name) || mayNeedEscapes(l.Value)
+		if len(b) > start+1 {
 			b = append(b, ',')
 		}
-		b = strconv.AppendInt(b, t, 10)
+		b = append(b, '"')
+		b = append(b, l.Name...)
+		b = append(b, `":"`...)
+		b = append(b, l.Value...)
+		b = append(b, '"')
+	})
+	if !escaped {
+		return append(b, '}'), nil
 	}
-	return append(b, "]}\n"...), nil
+
+	metric, err := json.Marshal(ls.Map())
+	return append(b[:start], metric...), err
+}
+
+// mayNeedEscapes returns false if encoding/json writes each byte of s unchanged.
+func mayNeedEscapes(s string) bool {
+	for i := range len(s) {
+		switch c := s[i]; c {
+		case '"', '\\', '<', '>', '&':
+			return true
+		default:
+			if c < ' ' || c >= utf8.RuneSelf {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // readPlainLine decodes a plain line of valid UTF-8 that has no escapes and only finite values. ok is false for any other.

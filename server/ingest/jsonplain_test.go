@@ -31,10 +31,27 @@ func FuzzPlainLineMatchesEncodingJSON(f *testing.F) {
 		require.Equal(t, want, got)
 		wantText, err := json.Marshal(&want)
 		require.NoError(t, err)
-		gotText, err := got.encodePlain()
+		gotText, err := got.appendPlain(nil, labels.FromMap(got.Metric))
 		require.NoError(t, err)
 		require.Equal(t, string(wantText)+"\n", string(gotText))
 	})
+}
+
+func TestExportedLabelsAreEscaped(t *testing.T) {
+	texts := []string{"", "é", "\u2028"}
+	for c := range 256 {
+		texts = append(texts, string([]byte{'a', byte(c)}))
+	}
+
+	for _, text := range texts {
+		for _, ls := range []labels.Labels{labels.FromStrings("a", "b", "c", text), labels.FromStrings("x"+text, "y"), labels.EmptyLabels()} {
+			want, err := json.Marshal(ls.Map())
+			require.NoError(t, err)
+			got, err := appendMetric([]byte("prefix"), ls)
+			require.NoError(t, err)
+			require.Equal(t, "prefix"+string(want), string(got))
+		}
+	}
 }
 
 func TestExportedLineIsPlain(t *testing.T) {

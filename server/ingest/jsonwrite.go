@@ -40,14 +40,20 @@ func WriteJSONLines(w io.Writer, ls labels.Labels, c *model.Columns) error {
 // ParseJSONLines reads them back bit for bit. A line has at most maxRows floats, histograms and
 // exemplars in total. It is also split as needed to remain importable, so maxRows may be 0.
 func EncodeJSONLines(ls labels.Labels, c *model.Columns, exemplars []model.Exemplar, maxRows int) iter.Seq2[[]byte, error] {
-	return encodeLines(lineSplitter{metric: ls.Map(), cols: *c, exemplars: exemplars}, maxRows)
+	return EncodeJSONLinesInto(nil, ls, c, exemplars, maxRows)
+}
+
+// EncodeJSONLinesInto is like EncodeJSONLines, but reuses the memory of *buf, which it grows as needed. A line is valid
+// only until the next one is encoded into buf. If buf is nil, each line has its own memory.
+func EncodeJSONLinesInto(buf *[]byte, ls labels.Labels, c *model.Columns, exemplars []model.Exemplar, maxRows int) iter.Seq2[[]byte, error] {
+	return encodeLines(lineSplitter{metric: ls, cols: *c, exemplars: exemplars, buf: buf}, maxRows)
 }
 
 // EncodeDeltaLines is like EncodeJSONLines for a metric that has deltas, and records that in the lines whose samples
 // have no temporality.
 // hasOthers means that the metric also has other senders.
 func EncodeDeltaLines(ls labels.Labels, c *model.Columns, hasOthers bool, maxRows int) iter.Seq2[[]byte, error] {
-	s := lineSplitter{metric: ls.Map(), cols: *c, temporality: onlyDeltas}
+	s := lineSplitter{metric: ls, cols: *c, temporality: onlyDeltas}
 	if hasOthers {
 		s.temporality = deltasAndOthers
 	}
@@ -90,10 +96,11 @@ func temporalityName(kind temporality.Kind) string {
 
 // lineSplitter holds the rows of a series that are not encoded yet.
 type lineSplitter struct {
-	metric      map[string]string
+	metric      labels.Labels
 	cols        model.Columns
 	exemplars   []model.Exemplar
 	temporality string
+	buf         *[]byte // for plain lines; may be nil
 }
 
 // nextTemporality returns the temporality of the next sample.
@@ -129,7 +136,7 @@ func (s *lineSplitter) takeFloats(line *jsonLine, kind temporality.Kind, rows in
 func (s *lineSplitter) next(rows int) ([]byte, error) {
 	c := &s.cols
 	kind := s.nextTemporality()
-	line := jsonLine{Metric: s.metric, Timestamps: []int64{}, SampleTemporality: temporalityName(kind)}
+	line := jsonLine{Timestamps: []int64{}, SampleTemporality: temporalityName(kind)}
 	if kind == temporality.Unrecorded {
 		line.Temporality = s.temporality
 	}
@@ -152,10 +159,20 @@ func (s *lineSplitter) next(rows int) ([]byte, error) {
 		size += costExemplar + len(e.Labels)
 	}
 	if line.isPlain() {
-		return line.encodePlain()
+		return s.encodePlain(&line)
 	}
-	b, err := json.Marshal(&line)
+
+	line.Metric = s.metric.Map()
+	b, err := json.Marshal(new(line)) // A copy keeps plain lines off the heap.
 	return append(b, '\n'), err
+}
+
+func (s *lineSplitter) encodePlain(line *jsonLine) (_ []byte, err error) {
+	if s.buf == nil {
+		return line.appendPlain(nil, s.metric)
+	}
+	*s.buf, err = line.appendPlain((*s.buf)[:0], s.metric)
+	return *s.buf, err
 }
 
 func marshalHistogram(h *model.HistogramSample) ([]byte, error) {
