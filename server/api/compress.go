@@ -5,6 +5,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // compressor compresses a response into memory. See DESIGN.md for the choice of the format and the level.
@@ -33,16 +35,60 @@ func (a *API) mayCompress(rc *fasthttp.RequestCtx) bool {
 	return a.opts.GzipMinBytes >= 0 && rc.Request.Header.HasAcceptEncoding("gzip")
 }
 
+// newCompressor returns a compressor, which must be passed to freeCompressor.
+func (a *API) newCompressor() *compressor {
+	c := a.compressors.Get()
+	if c == nil {
+		c = &compressor{}
+		c.gzip, _ = gzip.NewWriterLevel(c, gzip.BestSpeed) // the level is valid
+	}
+	c.gzip.Reset(c)
+	return c
+}
+
+func (a *API) freeCompressor(c *compressor) {
+	c.out = c.out[:0]
+	if cap(c.out) > pooledBytesMax {
+		c.out = nil
+	}
+	a.compressors.Put(c)
+}
+
+// compressed returns a producer of p's output in the gzip format. It charges read for the compressor and for p's pieces.
+func (a *API) compressed(read *budget.Read, p producer) producer {
+	return func(write func([]byte) error) error {
+		memory := budget.Meter{Read: read}
+		if err := memory.GrowTo(compressorBytes); err != nil {
+			return err
+		}
+		c := a.newCompressor()
+		defer a.freeCompressor(c)
+		c.out = nil // The stream is charged for the capacity of its pieces.
+
+		err := p(func(piece []byte) error {
+			if err := memory.GrowTo(compressorBytes + 2*cap(piece)); err != nil { // as in stream.advance
+				return err
+			}
+			_, _ = c.gzip.Write(piece)
+			if len(c.out) < pieceBytes {
+				return nil
+			}
+
+			out := c.out
+			c.out = c.out[:0]
+			return write(out)
+		})
+		if err != nil {
+			return err
+		}
+		return write(c.finish())
+	}
+}
+
 // compress adds a piece to the compressed response of e.
 func (a *API) compress(e *encoder, piece []byte) {
 	if e.compressor == nil {
-		c := a.compressors.Get()
-		if c == nil {
-			c = &compressor{}
-			c.gzip, _ = gzip.NewWriterLevel(c, gzip.BestSpeed) // the level is valid
-		}
-		c.gzip.Reset(c)
-		e.compressor = c
+		e.compressor = a.newCompressor()
 	}
 	_, _ = e.compressor.gzip.Write(piece)
 }
@@ -66,14 +112,8 @@ func (a *API) compressWhileEncoding(rc *fasthttp.RequestCtx, e *encoder) {
 func (a *API) stopCompressing(e *encoder) {
 	e.flush = nil
 	e.flushed = 0
-	c := e.compressor
-	if c == nil {
-		return
+	if e.compressor != nil {
+		a.freeCompressor(e.compressor)
+		e.compressor = nil
 	}
-	c.out = c.out[:0]
-	if cap(c.out) > pooledBytesMax {
-		c.out = nil
-	}
-	a.compressors.Put(c)
-	e.compressor = nil
 }

@@ -45,12 +45,14 @@ func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	a.q.UsedSelectors(sets...)
 	a.warnIfDownsampled(f, millis(start), format)
 	if format == "csv" {
-		return a.stream(ctx, nil, f.rc, csvType+"; charset=utf-8", func(ctx context.Context) iter.Seq2[[]byte, error] {
-			return ExportCSV(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets)
+		return a.streamCompressible(ctx, nil, f.rc, csvType+"; charset=utf-8", func(ctx context.Context) producer {
+			return batched(producerOf(ExportCSV(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets)))
 		})
 	}
-	return a.stream(ctx, nil, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
-		return ExportLines(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets, maxRows)
+	return a.streamCompressible(ctx, nil, f.rc, linesType, func(ctx context.Context) producer {
+		e := newExporter(query.Metered(unionReader{a.r}), maxRows)
+		e.line = new([]byte)
+		return batched(exportLines(ctx, e, millis(start), millis(end), sets))
 	})
 }
 
@@ -78,14 +80,21 @@ func (a *API) warnIfDownsampled(f *form, minT int64, format string) {
 // series that match any of the selectors, as ingest.EncodeJSONLines encodes them with maxRows. A
 // downsampled half hour that overlaps the range is exported completely, as one line.
 func ExportLines(ctx context.Context, r model.Reader, minT, maxT int64, selectors [][]*labels.Matcher, maxRows int) iter.Seq2[[]byte, error] {
-	return exportLines(ctx, exporter{r: r, maxRows: maxRows, temporality: true, rename: func(ls labels.Labels) labels.Labels { return ls }}, minT, maxT, selectors)
+	return piecesOf(exportLines(ctx, newExporter(r, maxRows), minT, maxT, selectors))
 }
 
-func exportLines(ctx context.Context, e exporter, minT, maxT int64, selectors [][]*labels.Matcher) iter.Seq2[[]byte, error] {
-	return piecesOf(func(write func([]byte) error) error {
+func newExporter(r model.Reader, maxRows int) exporter {
+	return exporter{r: r, maxRows: maxRows, temporality: true, rename: func(ls labels.Labels) labels.Labels { return ls }}
+}
+
+func exportLines(ctx context.Context, e exporter, minT, maxT int64, selectors [][]*labels.Matcher) producer {
+	return func(write func([]byte) error) error {
 		const limit = math.MaxInt64 / 2 // beyond all samples
 		from, to := model.DownsampleStart(max(minT, -limit)), model.DownsampleStart(min(maxT, limit))+model.DownsampleInterval-1
-		e.minT, e.maxT, e.write = minT, maxT, write
+		e.minT = minT
+		e.maxT = maxT
+		e.write = write
+
 		cols := model.Columns{Context: ctx, Fill: model.FillSpread}
 		colsMemory, namesMemory := budget.Meter{Read: budget.Of(ctx)}, budget.Meter{Read: budget.Of(ctx)}
 		metrics := make([]map[string]*extent, len(selectors))
@@ -114,7 +123,7 @@ func exportLines(ctx context.Context, e exporter, minT, maxT int64, selectors []
 			err = e.exemplars(ctx, selectors[i], selectors[:i], metrics[i])
 		}
 		return err
-	})
+	}
 }
 
 // readSeries replaces the contents of cols with the samples of s, and charges memory for them.
@@ -145,8 +154,9 @@ type exporter struct {
 	maxRows     int
 	rename      func(labels.Labels) labels.Labels
 	write       func([]byte) error
-	temporality bool // whether lines record that of the metric; import --from copies it with the metadata
-	plainStarts bool // lines omit the temporality of samples, because the client would reject it
+	line        *[]byte // if set, the memory of one line is reused for the next
+	temporality bool    // whether lines record that of the metric; import --from copies it with the metadata
+	plainStarts bool    // lines omit the temporality of samples, because the client would reject it
 }
 
 // samples writes the samples of one series. It removes those outside the time range from cols.
@@ -173,7 +183,7 @@ func (e *exporter) samples(ls labels.Labels, cols *model.Columns) error {
 }
 
 func (e *exporter) encode(ls labels.Labels, cols *model.Columns, exemplars []model.Exemplar) error {
-	return e.writeLines(ingest.EncodeJSONLines(e.rename(ls), cols, exemplars, e.maxRows))
+	return e.writeLines(ingest.EncodeJSONLinesInto(e.line, e.rename(ls), cols, exemplars, e.maxRows))
 }
 
 func (e *exporter) writeLines(lines iter.Seq2[[]byte, error]) error {

@@ -29,15 +29,16 @@ const (
 type extent struct {
 	series, samples int
 	first, last     int64 // times of the samples, if there are any
+	hasExemplars    bool  // false if the storage has reported that none of the series has any
 }
 
 func extentOf(c *model.Columns) extent {
-	x := extent{series: 1}
+	x := extent{series: 1, hasExemplars: !c.NoExemplars}
 	if n := len(c.T); n > 0 {
-		x.add(extent{0, n, c.T[0], c.T[n-1]})
+		x.add(extent{samples: n, first: c.T[0], last: c.T[n-1]})
 	}
 	if n := len(c.Hist); n > 0 {
-		x.add(extent{0, n, c.Hist[0].T, c.Hist[n-1].T})
+		x.add(extent{samples: n, first: c.Hist[0].T, last: c.Hist[n-1].T})
 	}
 	return x
 }
@@ -48,7 +49,10 @@ func (x *extent) add(y extent) {
 	} else if y.samples > 0 {
 		x.first, x.last = min(x.first, y.first), max(x.last, y.last)
 	}
-	x.series, x.samples = x.series+y.series, x.samples+y.samples
+
+	x.series += y.series
+	x.samples += y.samples
+	x.hasExemplars = x.hasExemplars || y.hasExemplars
 }
 
 // exemplars writes the exemplars of the metrics that a selector has matched, except those of series
@@ -59,14 +63,21 @@ func (e *exporter) exemplars(ctx context.Context, selector []*labels.Matcher, ea
 	for names := slices.Sorted(maps.Keys(metrics)); len(names) > 0; {
 		var batch extent
 		var quoted []string
-		for ; len(names) > 0 && len(quoted) < batchMetrics; names = names[1:] {
+		for n := 0; len(names) > 0 && n < batchMetrics; n++ {
 			next := metrics[names[0]]
-			if len(quoted) > 0 && (batch.series+next.series > batchSeries || batch.samples+next.samples > batchSamples) {
+			if n > 0 && (batch.series+next.series > batchSeries || batch.samples+next.samples > batchSamples) {
 				break
 			}
 			batch.add(*next)
-			quoted = append(quoted, regexp.QuoteMeta(names[0]))
+			if next.hasExemplars {
+				quoted = append(quoted, regexp.QuoteMeta(names[0]))
+			}
+			names = names[1:]
 		}
+		if len(quoted) == 0 {
+			continue
+		}
+
 		m, err := labels.NewMatcher(labels.MatchRegexp, common.MetricNameLabel, strings.Join(quoted, "|"))
 		if err == nil {
 			err = e.batch(ctx, append([]*labels.Matcher{m}, others...), earlier, batch)

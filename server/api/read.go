@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 
 	"github.com/golang/snappy"
@@ -51,7 +50,7 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 	}
 	if chunked {
 		return a.stream(ctx, nil, f.rc, "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse",
-			func(ctx context.Context) iter.Seq2[[]byte, error] { return a.frames(ctx, req) })
+			func(ctx context.Context) producer { return batched(a.frames(ctx, req)) })
 	}
 	return &answer{kind: "application/x-protobuf", packed: "snappy", data: func(e *encoder) error {
 		return a.encodeSamples(ctx, e, req.Queries)
@@ -69,9 +68,9 @@ func (a *API) readLines(ctx context.Context, f *form, q *prompb.Query) (*answer,
 		return nil, badData(err)
 	}
 	a.q.UsedSelectors(ms)
-	e := exporter{r: query.Metered(a.r), rename: a.withExternal, plainStarts: string(f.rc.Request.Header.Peek(headerAcceptLines)) == "1"}
-	return a.stream(ctx, nil, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
-		return exportLines(ctx, e, q.StartTimestampMs, q.EndTimestampMs, [][]*labels.Matcher{ms})
+	e := exporter{r: query.Metered(a.r), rename: a.withExternal, line: new([]byte), plainStarts: string(f.rc.Request.Header.Peek(headerAcceptLines)) == "1"}
+	return a.stream(ctx, nil, f.rc, linesType, func(ctx context.Context) producer {
+		return batched(exportLines(ctx, e, q.StartTimestampMs, q.EndTimestampMs, [][]*labels.Matcher{ms}))
 	})
 }
 

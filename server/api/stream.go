@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"iter"
 	"log/slog"
 
-	"github.com/klauspost/compress/gzip"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/internal/admission"
@@ -42,7 +40,7 @@ func (a *API) streamAnswer(ctx context.Context, rc *fasthttp.RequestCtx, ans *an
 			return err
 		}
 	}
-	compress := a.mayCompress(rc)
+
 	encode := func(write func([]byte) error) error {
 		e := &encoder{max: a.opts.MaxResponseBytes, flush: write}
 		if err := e.answer(ans); err != nil {
@@ -50,67 +48,42 @@ func (a *API) streamAnswer(ctx context.Context, rc *fasthttp.RequestCtx, ans *an
 		}
 		return write(e.buf)
 	}
-	if compress {
-		if err := budget.Of(ctx).Reserve(compressorBytes); err != nil {
-			return err
-		}
-		encode = compressed(encode)
-	}
+
 	done := ans.done
 	ans.done = nil
-	if _, err := a.stream(ctx, done, rc, "", func(context.Context) iter.Seq2[[]byte, error] { return piecesOf(encode) }); err != nil {
+	if _, err := a.streamCompressible(ctx, done, rc, "", func(context.Context) producer { return encode }); err != nil {
 		return err
 	}
 	rc.SetContentType(cmp.Or(ans.kind, "application/json"))
+	return nil
+}
+
+// streamCompressible is like stream, and compresses the response if the client accepts that.
+func (a *API) streamCompressible(ctx context.Context, release func(), rc *fasthttp.RequestCtx, kind string, produce func(context.Context) producer) (*answer, error) {
+	compress := a.mayCompress(rc)
+	ans, err := a.stream(ctx, release, rc, kind, func(ctx context.Context) producer {
+		if compress {
+			return a.compressed(budget.Of(ctx), produce(ctx))
+		}
+		return produce(ctx)
+	})
+	if err != nil {
+		return nil, err
+	}
+
 	rc.Response.Header.Add("Vary", "Accept-Encoding")
 	if compress {
 		rc.Response.Header.SetContentEncoding("gzip")
 	}
-	return nil
+	return ans, nil
 }
-
-// producer writes a response in pieces, and stops at the first error. It may reuse a piece after write returns.
-type producer func(write func([]byte) error) error
-
-// piecesOf yields the pieces that p writes, and then its error if there is one.
-func piecesOf(p producer) iter.Seq2[[]byte, error] {
-	return func(yield func([]byte, error) bool) {
-		stopped := false
-		err := p(func(piece []byte) error {
-			if stopped = stopped || !yield(piece, nil); stopped {
-				return io.ErrClosedPipe
-			}
-			return nil
-		})
-		if err != nil && !stopped {
-			yield(nil, err)
-		}
-	}
-}
-
-// compressed returns a producer of p's output in the gzip format.
-func compressed(p producer) producer {
-	return func(write func([]byte) error) error {
-		out := bufio.NewWriterSize(writerFunc(write), pieceBytes)
-		w, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
-		if err := p(func(piece []byte) error { _, err := w.Write(piece); return err }); err != nil {
-			return err
-		}
-		return errors.Join(w.Close(), out.Flush())
-	}
-}
-
-type writerFunc func([]byte) error
-
-// Write implements io.Writer.
-func (f writerFunc) Write(b []byte) (int, error) { return len(b), f(b) }
 
 // stream responds with pieces that are produced while they are sent, after the handler has returned.
 // It calls release, if that is not nil, when the response has ended.
-func (a *API) stream(request context.Context, release func(), rc *fasthttp.RequestCtx, kind string, pieces func(context.Context) iter.Seq2[[]byte, error]) (*answer, error) {
+func (a *API) stream(request context.Context, release func(), rc *fasthttp.RequestCtx, kind string, produce func(context.Context) producer) (*answer, error) {
 	ctx, cancel := admission.Of(rc).WithCancel(context.WithoutCancel(request))
 	unbind := context.AfterFunc(a.base, func() { cancel(model.ErrClosed) })
-	next, stop := iter.Pull2(pieces(ctx))
+	next, stop := iter.Pull2(piecesOf(produce(ctx)))
 	read := budget.Of(ctx)
 	s := &stream{ctx: ctx, next: next, log: a.opts.Logger, memory: budget.Meter{Read: read}, end: func() {
 		stop()

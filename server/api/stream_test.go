@@ -193,6 +193,24 @@ func TestSeriesLimitReachesTheSelection(t *testing.T) {
 	require.Equal(t, 3, r.selects[0].Limit)
 }
 
+func TestExportSkipsMetricsWithoutExemplars(t *testing.T) {
+	store := storeWith(t, 1, 2, func(int) []string { return []string{"__name__", "traced"} })
+	appendNoise(t, store, labels.FromStrings("__name__", "traced", "i", "plain"), 2)
+	appendNoise(t, store, labels.FromStrings("__name__", "plain"), 2)
+	r := &recorder{Reader: store, maxExemplars: 100}
+	a := newAPI(t, r, &api.Options{})
+	export := func(selector string) string {
+		return string(begin(t, a, nil, "GET", "/api/v1/export?match[]="+selector, "").Response.Body())
+	}
+
+	require.Equal(t, 1, strings.Count(export("plain"), "\n"))
+	require.Empty(t, r.exemplars)
+
+	require.Equal(t, 2, strings.Count(export(`{__name__=~"plain|traced"}`), "trace_id"))
+	require.Len(t, r.exemplars, 1)
+	require.Equal(t, "traced", r.exemplars[0].Matchers[0].Value)
+}
+
 //tier:long
 func TestExportRequestsExemplarsInBatches(t *testing.T) {
 	byName := func(i int) []string { return []string{"__name__", fmt.Sprint("m.", i)} }

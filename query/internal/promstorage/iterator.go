@@ -114,6 +114,15 @@ func (it *iterator) load() bool {
 	return it.err == nil
 }
 
+// Floats returns all samples at once, without moving the iterator. They are valid until the iterator is reused.
+// ok is false if the series has native histograms or cannot be read.
+func (it *iterator) Floats() (timestamps []int64, values []float64, ok bool) {
+	if !it.load() || len(it.cols.Hist) > 0 {
+		return nil, nil, false
+	}
+	return it.cols.T, it.cols.V, true
+}
+
 // Next implements chunkenc.Iterator.
 func (it *iterator) Next() chunkenc.ValueType {
 	if !it.load() {
