@@ -115,6 +115,12 @@ func TestElsewhere(t *testing.T) {
 			if err != nil {
 				return "", err
 			}
+			limited := *of
+			limited.LabelLimit = 2
+			first, err := r.LabelValues(ctx, "s", &limited)
+			if err != nil || !slices.Equal(first[:min(2, len(first))], values[:min(2, len(values))]) {
+				return "", errors.Join(err, fmt.Errorf("got the first values %v of %v", first, values))
+			}
 			exemplars, err := r.Exemplars(ctx, of)
 			return out + fmt.Sprintln(names, values, exemplars), err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
@@ -275,5 +276,27 @@ func TestPairSharded(t *testing.T) {
 	}
 	if n := store.Open(); n != 0 {
 		t.Errorf("%d selections are open", n)
+	}
+}
+
+// limitedNames returns only as many label names as a request requires.
+type limitedNames struct{ model.Reader }
+
+func (r limitedNames) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {
+	names, err := r.Reader.LabelNames(ctx, req)
+	return names[:min(len(names), req.LabelLimit)], err
+}
+
+func TestReplicaLabelDoesNotCountTowardsLabelLimit(t *testing.T) {
+	store := pairStore(t, pair.Bucket, func(int, int64) bool { return true })
+	q, err := query.NewQueryable(query.NewPairReader(limitedNames{store}, "job"), nil).Querier(0, pair.Bucket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+
+	names, _, err := q.LabelNames(t.Context(), &storage.LabelHints{Limit: 2})
+	if err != nil || !slices.Equal(names, []string{"__name__", "replica"}) {
+		t.Errorf("got %v, %v, want [__name__ replica]", names, err)
 	}
 }

@@ -29,6 +29,7 @@ func (s *Shard) LabelValues(ctx context.Context, name string, req *model.SelectR
 type LabelLookup struct {
 	req       *model.SelectRequest
 	collector func(labelSet) labelCollector
+	limit     *labelLimit // nil: none
 	mu        struct {
 		sync.Mutex
 		// first is the result of the first search that found anything. It is immutable, so searches read it without a lock.
@@ -39,12 +40,20 @@ type LabelLookup struct {
 
 // LookUpNames returns a lookup of the label names of the series that match req.
 func LookUpNames(req *model.SelectRequest) *LabelLookup {
-	return &LabelLookup{req: req, collector: func(set labelSet) labelCollector { return labelNames{set, req.Matchers} }}
+	return newLabelLookup(req, func(set labelSet) labelCollector { return labelNames{labelSet: set, matchers: req.Matchers} })
 }
 
 // LookUpValues returns a lookup of the values of one label of the series that match req.
 func LookUpValues(name string, req *model.SelectRequest) *LabelLookup {
-	return &LabelLookup{req: req, collector: func(set labelSet) labelCollector { return labelValues{set, name, req.Matchers} }}
+	return newLabelLookup(req, func(set labelSet) labelCollector { return labelValues{set, name, req.Matchers} })
+}
+
+func newLabelLookup(req *model.SelectRequest, collector func(labelSet) labelCollector) *LabelLookup {
+	l := &LabelLookup{req: req, collector: collector}
+	if req.LabelLimit > 0 {
+		l.limit = &labelLimit{max: req.LabelLimit}
+	}
+	return l
 }
 
 // Add searches a shard. It is safe for concurrent use.
@@ -53,6 +62,7 @@ func (l *LabelLookup) Add(ctx context.Context, s *Shard) error {
 	defer read.Close()
 	set := l.acquire()
 	defer l.release(set.own)
+	defer l.limit.tighten()
 	return s.querier.collectLabels(ctx, l.req, l.collector(set))
 }
 
@@ -61,11 +71,11 @@ func (l *LabelLookup) acquire() labelSet {
 	defer l.mu.Unlock()
 	last := len(l.mu.idle) - 1
 	if last < 0 {
-		return labelSet{shared: l.mu.first, own: stringSet{}}
+		return labelSet{shared: l.mu.first, own: stringSet{}, limit: l.limit}
 	}
 	own := l.mu.idle[last]
 	l.mu.idle = l.mu.idle[:last]
-	return labelSet{shared: l.mu.first, own: own}
+	return labelSet{shared: l.mu.first, own: own, limit: l.limit}
 }
 
 func (l *LabelLookup) release(found stringSet) {
@@ -78,8 +88,13 @@ func (l *LabelLookup) release(found stringSet) {
 	}
 }
 
-// Result returns the sorted names or values. It must be called after all calls of Add have returned.
+// Result returns the sorted names or values, up to the LabelLimit of the request. It must be called after all calls of
+// Add have returned.
 func (l *LabelLookup) Result() []string {
+	if l.limit != nil {
+		return l.limit.tighten()
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	items := slices.AppendSeq(make([]string, 0, len(l.mu.first)), maps.Keys(l.mu.first))
@@ -93,11 +108,18 @@ func (l *LabelLookup) Result() []string {
 type stringSet map[string]struct{}
 
 // labelSet has the items that one search can skip. It only writes to own.
-type labelSet struct{ shared, own stringSet }
+type labelSet struct {
+	shared, own stringSet
+	limit       *labelLimit // may be nil
+}
 
 func (s labelSet) len() int { return len(s.shared) + len(s.own) }
 
+// lacks reports whether an item would be added to the result.
 func (s labelSet) lacks(item string) bool {
+	if s.limit.excludes(item) {
+		return false
+	}
 	if _, found := s.shared[item]; found {
 		return false
 	}
@@ -106,6 +128,7 @@ func (s labelSet) lacks(item string) bool {
 }
 
 func (s labelSet) addItem(item string) int {
-	s.own[strings.Clone(item)] = struct{}{}
-	return setEntryBytes + len(item)
+	item = strings.Clone(item)
+	s.own[item] = struct{}{}
+	return setEntryBytes + len(item) + s.limit.add(item)
 }

@@ -49,8 +49,19 @@ func TestLookupOfOverlappingShards(t *testing.T) {
 	for pod := range 300 {
 		want = append(want, fmt.Sprintf("%04d", pod))
 	}
+	req := allTimeRequest(labels.MustNewMatcher(labels.MatchEqual, "__name__", "m"))
+	checkOverlappingShards(t, shards, req, want)
+
+	slices.Reverse(shards) // The first values are found last.
+	for _, req.LabelLimit = range []int{1, 120, 300, math.MaxInt} {
+		checkOverlappingShards(t, shards, req, want[:min(req.LabelLimit, len(want))])
+	}
+}
+
+// checkOverlappingShards looks up pods in some shards serially, and in the others concurrently.
+func checkOverlappingShards(t *testing.T, shards []*Shard, req *model.SelectRequest, want []string) {
 	for serial := range len(shards) + 1 {
-		lookup := LookUpValues("pod", allTimeRequest(labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")))
+		lookup := LookUpValues("pod", req)
 		var wg sync.WaitGroup
 		for i, s := range shards {
 			wg.Go(func() {
@@ -64,7 +75,7 @@ func TestLookupOfOverlappingShards(t *testing.T) {
 		}
 		wg.Wait()
 		if got := lookup.Result(); !slices.Equal(got, want) {
-			t.Errorf("with %d serial searches: got pods %v, want 0000 to 0299", serial, got)
+			t.Errorf("with %d serial searches: got pods %v, want the first %d", serial, got, len(want))
 		}
 	}
 }
@@ -84,6 +95,56 @@ func TestLookupSkipsShardWithKnownValues(t *testing.T) {
 	if reads := cache.Stats().Misses; reads != 2 {
 		t.Errorf("the second shard read %d parts of its index, want only the directory and the postings of node", reads)
 	}
+}
+
+func TestLimitedLookupReadsOnlyTheFirstPostings(t *testing.T) {
+	s, cache := flushedPods(t, 0, 10_000)
+	lookUp := func(limit int) (values []string, reads int) {
+		req := allTimeRequest()
+		req.LabelLimit = limit
+		reads = cacheLookups(cache, func() {
+			var err error
+			if values, err = s.LabelValues(t.Context(), "pod", req); err != nil {
+				t.Fatal(err)
+			}
+		})
+		return values, reads
+	}
+
+	_, allReads := lookUp(0)
+	values, reads := lookUp(2)
+	if fmt.Sprint(values) != "[0000 0001]" || reads >= allReads {
+		t.Errorf("got %v with %d reads of the index, want two values with fewer than %d", values, reads, allReads)
+	}
+}
+
+func TestCachedHeadNamesFollowNewSeriesAndTheRange(t *testing.T) {
+	w := newPairWorld(t, 0, 1)
+	write := func(metric, label string, at int64) {
+		w.writeSamples(10, func(i int) (labels.Labels, int64) {
+			return labels.FromStrings("__name__", metric, label, fmt.Sprint(i)), at
+		})
+	}
+	check := func(metric string, minT int64, want string) {
+		t.Helper()
+		req := allTimeRequest(labels.MustNewMatcher(labels.MatchEqual, "__name__", metric))
+		req.MinT = minT
+		for range 2 {
+			if got, err := w.replicas[0].LabelNames(t.Context(), req); err != nil || fmt.Sprint(got) != want {
+				t.Errorf("%s from %d: got %v, %v, want %s", metric, minT, got, err, want)
+			}
+		}
+	}
+
+	write("m", "a", w.now)
+	write("other", "b", w.now)
+	check("m", w.now+1, "[]")
+	check("m", w.now, "[__name__ a]")
+	check("other", w.now, "[__name__ b]")
+
+	write("m", "b", w.now+1)
+	check("m", w.now+1, "[__name__ b]")
+	check("m", w.now, "[__name__ a b]")
 }
 
 // cacheLookups returns the number of times that fn uses the index cache.

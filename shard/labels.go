@@ -30,6 +30,8 @@ type labelCollector interface {
 	// hasAll reports whether the result has every item that a block can add, so that the block need not be searched. It
 	// may return false if that would take long to find out.
 	hasAll(ctx context.Context, r *block.Reader) (bool, error)
+	// searchHead adds the items of the head, whose epoch the search's snapshot was taken in.
+	searchHead(ctx context.Context, s labelSearch, epoch uint64) error
 	// fewMatches reports whether reading the matching series of a block is faster than missing.
 	fewMatches(ords []uint32, blockSeries int) bool
 	// filters reports whether missing applies all matchers of the request itself.
@@ -44,17 +46,70 @@ type labelSource struct {
 	index.Source
 	// hasIsCheap reports whether Has is faster for a label than a search of its values.
 	hasIsCheap func(name string) bool
+	// ascending is set if Values returns the values in sorted order.
+	ascending bool
+}
+
+// headLabels returns the index of the head in a selection's snapshot.
+func (sel *Selection) headLabels(ctx context.Context) labelSource {
+	head := &headLabelIndex{snapshotIndex: snapshotIndex{sel.q.head, sel.snapshot}}
+	return labelSource{Source: index.Cancelable(ctx, head), hasIsCheap: head.allHave}
+}
+
+// headLabelIndex decodes the list of all series only once for the names that every series has.
+type headLabelIndex struct {
+	snapshotIndex
+	all []uint32
+}
+
+// Has implements index.Source.
+func (x *headLabelIndex) Has(name string) (_ []uint32, err error) {
+	if !x.allHave(name) {
+		return x.snapshotIndex.Has(name)
+	}
+	if x.all == nil {
+		x.all, err = x.All()
+	}
+	return x.all, err
 }
 
 type labelNames struct {
 	labelSet
-	matchers []*labels.Matcher
+	matchers   []*labels.Matcher
+	candidates []string // if not nil, the only names that the matching series of the source can have
 }
 
 func (c labelNames) filters() bool { return len(c.matchers) == 0 }
 
 func (labelNames) fewMatches(ords []uint32, blockSeries int) bool {
 	return len(ords) < blockSeries/postingsPerSeries
+}
+
+func (c labelNames) searchHead(ctx context.Context, s labelSearch, epoch uint64) error {
+	if c.filters() {
+		return s.searchHead(ctx)
+	}
+
+	cache, key, end := &s.sel.q.headNames, headNamesKey(c.matchers), s.sel.snapshot.end
+	known := cache.get(key, epoch)
+	if known.end >= end && !slices.ContainsFunc(known.names, c.lacks) {
+		return nil
+	}
+
+	var err error
+	if s.matches, err = s.sel.searchHead(ctx); err != nil {
+		return err
+	}
+	if len(s.matches) == 0 || s.fewMatches() {
+		return s.run(ctx)
+	}
+
+	if known, err = known.extend(ctx, s.sel.headLabels(ctx), s.matches, end, c.lacks); err != nil {
+		return err
+	}
+	cache.put(key, known)
+	s.c = labelNames{labelSet: c.labelSet, matchers: c.matchers, candidates: known.names}
+	return s.run(ctx)
 }
 
 func (c labelNames) hasAll(_ context.Context, r *block.Reader) (bool, error) {
@@ -84,10 +139,14 @@ func (c labelNames) addSeries(key []byte) (size int) {
 }
 
 func (c labelNames) missing(src labelSource, visit visitFunc) error {
-	names, err := src.Names()
-	if err != nil {
-		return err
+	names := c.candidates
+	if names == nil {
+		var err error
+		if names, err = src.Names(); err != nil {
+			return err
+		}
 	}
+
 	for _, name := range names {
 		if !c.lacks(name) {
 			continue
@@ -148,8 +207,17 @@ func (c labelValues) hasAll(ctx context.Context, r *block.Reader) (bool, error) 
 	if c.len() == 0 || slices.ContainsFunc(c.matchers, c.matchesOwnLabel) {
 		return false, nil
 	}
-	missing, err := r.WithContext(ctx).AnyValue(c.name, c.lacks)
+
+	missing := false
+	_, err := r.WithContext(ctx).AnyValue(c.name, func(v string) (stop bool) {
+		missing = c.lacks(v)
+		return missing || c.limit.excludes(v)
+	})
 	return err == nil && !missing, err
+}
+
+func (labelValues) searchHead(ctx context.Context, s labelSearch, _ uint64) error {
+	return s.searchHead(ctx)
 }
 
 func (c labelValues) addSeries(key []byte) int {
@@ -161,14 +229,45 @@ func (c labelValues) addSeries(key []byte) int {
 }
 
 func (c labelValues) missing(src labelSource, visit visitFunc) error {
-	return index.MatchingValues(src, c.name, c.matchers, c.lacks, func(v string, ids []uint32) error {
+	var values index.Source = src
+	if src.ascending && c.limit != nil {
+		values = limitedValues{src, c.limit}
+	}
+
+	return index.MatchingValues(values, c.name, c.matchers, c.lacks, func(v string, ids []uint32) error {
+		if c.limit.excludes(v) { // The head selects all values before it returns the first.
+			return nil
+		}
 		_, err := visit(v, ids)
 		return err
 	})
 }
 
+// limitedValues stops reading ascending values at the first one that a limit excludes.
+type limitedValues struct {
+	index.Source
+	limit *labelLimit
+}
+
+// Values implements index.Source.
+func (s limitedValues) Values(name, prefix string, keep func(string) bool, emit func(string, []uint32) error) error {
+	keepOrStop := func(v string) bool { return s.limit.excludes(v) || keep == nil || keep(v) }
+	err := s.Source.Values(name, prefix, keepOrStop, func(v string, ids []uint32) error {
+		if s.limit.excludes(v) {
+			return errStopValues
+		}
+		return emit(v, ids)
+	})
+	if errors.Is(err, errStopValues) {
+		return nil
+	}
+	return err
+}
+
 func (q *querier) collectLabels(ctx context.Context, req *model.SelectRequest, c labelCollector) (err error) {
-	sel := q.hold().fix([]*model.SelectRequest{req}, false)[0]
+	held := q.hold()
+	epoch := q.head.mu.epoch
+	sel := held.fix([]*model.SelectRequest{req}, false)[0]
 	defer func() { err = cmp.Or(err, sel.Close()) }()
 	if req.MaxSeries > 0 { // the series must be counted
 		if err := sel.Fill(ctx); err != nil {
@@ -176,13 +275,14 @@ func (q *querier) collectLabels(ctx context.Context, req *model.SelectRequest, c
 		}
 		return addLabels(ctx, c, sel.Series)
 	}
-	matches, err := sel.searchHead(ctx)
-	if err != nil {
-		return err
+
+	sel.chargeTo(ctx)
+	if span := sel.snapshot.span; span.MaxT >= sel.lo && span.MinT <= sel.hi {
+		if err := c.searchHead(ctx, labelSearch{sel: sel, c: c, hides: sel.hidesSeries()}, epoch); err != nil {
+			return err
+		}
 	}
-	if err := (labelSearch{sel: sel, c: c, matches: matches, hides: sel.hidesSeries()}).run(ctx); err != nil {
-		return err
-	}
+
 	sel.EndSnapshot()
 	return sel.eachBlock(ctx, func(b *liveBlock) error { return labelSearch{sel: sel, c: c, block: b}.searchBlock(ctx) })
 }
@@ -195,6 +295,19 @@ type labelSearch struct {
 	matches []uint32   // series numbers or ordinals, sorted; unused if all is set
 	all     bool       // every series that the collector offers matches
 	hides   bool       // deletes or retention rules may hide some of the series
+}
+
+// searchHead evaluates the matchers only if the collector cannot apply them.
+func (s labelSearch) searchHead(ctx context.Context) (err error) {
+	s.all = !s.hides && s.c.filters()
+	if s.all {
+		return s.addInRange(ctx)
+	}
+
+	if s.matches, err = s.sel.searchHead(ctx); err != nil {
+		return err
+	}
+	return s.run(ctx)
 }
 
 // searchBlock evaluates the matchers only if the collector cannot apply them and the block may add to the result.
@@ -291,9 +404,8 @@ func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id ui
 	}
 	sel := s.sel
 	if s.block == nil {
-		head := snapshotIndex{sel.q.head, sel.snapshot}
-		filter := headRangeFilter{sel, map[uint32]uint64{}}
-		return search(labelSource{index.Cancelable(ctx, head), head.allHave}, filter.overlaps)
+		filter := headRangeFilter{sel, map[uint32]rangeWord{}}
+		return search(sel.headLabels(ctx), filter.overlaps)
 	}
 	return sel.readIndex(ctx, s.block, func() error {
 		r := s.block.r.WithContext(ctx)
@@ -301,7 +413,7 @@ func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id ui
 		if !s.all {
 			postings = r.Among(s.matches)
 		}
-		src := labelSource{index.Cancelable(ctx, postings), func(string) bool { return true }}
+		src := labelSource{Source: index.Cancelable(ctx, postings), hasIsCheap: func(string) bool { return true }, ascending: true}
 		minT, maxT := sel.keeps.span(s.block.ref.ToIndex, sel.minT, sel.maxT)
 		if minT <= s.block.ref.MinT && s.block.ref.MaxT <= maxT { // Every series of a block has samples.
 			return search(src, func(uint32) (bool, error) { return true, nil })

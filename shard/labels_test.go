@@ -86,11 +86,25 @@ func (w *pairWorld) compareLabels(r *pairReplica, req *model.SelectRequest, name
 	w.must(sel.Close())
 	slices.Sort(wantNames)
 	slices.Sort(wantValues)
-	if got, err := r.LabelNames(w.t.Context(), req); err != nil || !slices.Equal(got, slices.Compact(wantNames)) {
+	wantNames = slices.Compact(wantNames)
+	wantValues = slices.Compact(wantValues)
+
+	if got, err := r.LabelNames(w.t.Context(), req); err != nil || !slices.Equal(got, wantNames) {
 		w.t.Fatalf("%+v: got names %v, %v, want %v", req, got, err, wantNames)
 	}
-	if got, err := r.LabelValues(w.t.Context(), name, req); err != nil || !slices.Equal(got, slices.Compact(wantValues)) {
+	if got, err := r.LabelValues(w.t.Context(), name, req); err != nil || !slices.Equal(got, wantValues) {
 		w.t.Fatalf("%+v: got values of %s %v, %v, want %v", req, name, got, err, wantValues)
+	}
+
+	for _, limit := range []int{1, 3, 20} {
+		limited := *req
+		limited.LabelLimit = limit
+		if got, err := r.LabelNames(w.t.Context(), &limited); err != nil || !slices.Equal(got, wantNames[:min(limit, len(wantNames))]) {
+			w.t.Fatalf("%+v: got names %v, %v, want the first of %v", limited, got, err, wantNames)
+		}
+		if got, err := r.LabelValues(w.t.Context(), name, &limited); err != nil || !slices.Equal(got, wantValues[:min(limit, len(wantValues))]) {
+			w.t.Fatalf("%+v: got values of %s %v, %v, want the first of %v", limited, name, got, err, wantValues)
+		}
 	}
 }
 

@@ -29,6 +29,7 @@ type querier struct {
 	readers     readerPool
 	batches     seriesPools
 	deleteCache atomic.Pointer[deleteCache]
+	headNames   headNamesCache
 
 	usageBytes   tierSummaries[int64]    // see Shard.Usage
 	storedValues tierSummaries[[]string] // see Shard.StoredValues

@@ -308,39 +308,6 @@ func (sel *Selection) EndSnapshot() {
 	sel.snapshot = nil
 }
 
-// headRangeFilter reports which series of a selection's snapshot may have samples in its range. It checks 64
-// consecutive numbers at a time, because each acquisition of the head's lock can wait for a write.
-type headRangeFilter struct {
-	sel   *Selection
-	words map[uint32]uint64 // by number/64; one bit per series
-}
-
-// overlaps never fails. It has the signature of block.RangeFilter.Overlaps.
-func (f headRangeFilter) overlaps(no uint32) (bool, error) {
-	word, known := f.words[no/64]
-	if !known {
-		word = f.readWord(no - no%64)
-		f.words[no/64] = word
-	}
-	return word&(1<<(no%64)) != 0, nil
-}
-
-func (f headRangeFilter) readWord(first uint32) (word uint64) {
-	sel := f.sel
-	sel.q.head.mu.RLock()
-	defer sel.q.head.mu.RUnlock()
-	var room [2]headPart
-	for bit := range min(64, sel.snapshot.end-first) {
-		parts, _ := sel.snapshot.partsLocked(room[:0], first+bit)
-		for i := range parts {
-			if minT, maxT := sel.keeps.span(parts[i].to, sel.minT, sel.maxT); parts[i].maxT >= minT && parts[i].minT <= maxT {
-				word |= 1 << bit
-			}
-		}
-	}
-	return word
-}
-
 // appendInRange appends the series with the given numbers that may have samples in the selection's range.
 func (sel *Selection) appendInRange(dst []tableEntry, ids []uint32) []tableEntry {
 	sel.q.head.mu.RLock()

@@ -316,12 +316,13 @@ func (x *selection) load(read seriesRead) (err error) {
 // handleNames returns the label names, label values or exemplars of local shards.
 func (l *server) handleNames(ctx context.Context, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
-	life, what, name := d.Uvarint(), d.Uvarint(), string(d.Bytes())
-	shards, req := d.SelectRequest()
+	m := d.Names()
 	if err := d.End(); err != nil {
 		return nil, err
 	}
-	if life != 0 && life != l.life || !l.holdsAll(shards) {
+
+	what, shards, req := m.Query, m.Shards, m.Request
+	if m.Life != 0 && m.Life != l.life || !l.holdsAll(shards) {
 		return nil, wire.ErrNoReplica
 	}
 	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("labels or exemplars of ", req.Matchers)))
@@ -340,7 +341,7 @@ func (l *server) handleNames(ctx context.Context, data []byte) ([]byte, error) {
 	case queryNames:
 		list, err = r.LabelNames(ctx, req)
 	case queryValues:
-		list, err = r.LabelValues(ctx, name, req)
+		list, err = r.LabelValues(ctx, m.Label, req)
 	default:
 		exs, err = r.Exemplars(ctx, req)
 	}

@@ -3,7 +3,10 @@ package wire
 import "github.com/strandline-db/strandline/cluster/rpc"
 
 // ProtocolVersion is the version of the protocol that this release reports. FORMAT.md lists the versions.
-const ProtocolVersion = 2
+const ProtocolVersion = 3
+
+// LabelLimitVersion is the first version of the protocol that accepts a limit in rpc.KindNames.
+const LabelLimitVersion = 3
 
 // Protocol is the body of rpc.KindProtocol. It is zero until that message has arrived.
 type Protocol struct {

@@ -109,16 +109,24 @@ func (q *Querier) pin(sels ...*model.Selection) {
 
 // LabelValues implements storage.LabelQuerier.
 func (q *Querier) LabelValues(ctx context.Context, name string, hints *storage.LabelHints, ms ...*labels.Matcher) ([]string, annotations.Annotations, error) {
-	vals, err := q.source.Reader.LabelValues(ctx, name, &model.SelectRequest{MinT: q.mint, MaxT: q.maxt, Matchers: ms})
+	vals, err := q.source.Reader.LabelValues(ctx, name, q.labelRequest(hints, ms))
 	vals, _ = hints.ApplyLimit(vals)
 	return vals, nil, err
 }
 
 // LabelNames implements storage.LabelQuerier.
 func (q *Querier) LabelNames(ctx context.Context, hints *storage.LabelHints, ms ...*labels.Matcher) ([]string, annotations.Annotations, error) {
-	names, err := q.source.Reader.LabelNames(ctx, &model.SelectRequest{MinT: q.mint, MaxT: q.maxt, Matchers: ms})
+	names, err := q.source.Reader.LabelNames(ctx, q.labelRequest(hints, ms))
 	names, _ = hints.ApplyLimit(names)
 	return names, nil, err
+}
+
+func (q *Querier) labelRequest(hints *storage.LabelHints, ms []*labels.Matcher) *model.SelectRequest {
+	req := &model.SelectRequest{MinT: q.mint, MaxT: q.maxt, Matchers: ms}
+	if hints != nil {
+		req.LabelLimit = hints.Limit
+	}
+	return req
 }
 
 // Close implements storage.LabelQuerier. It releases the selections and the columns, and is idempotent.
