@@ -43,14 +43,10 @@ func fanOut[T any](ctx context.Context, p *part, fn func(context.Context, int) (
 
 // SelectAll implements model.Reader.
 func (p *part) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	if ctx.Err() != nil { // no shard may be left to report it
-		return nil, context.Cause(ctx)
-	}
-	parts, err := p.fixWith(shard.Held.FixUnlessEmpty, reqs)
+	p, parts, err := p.fixNonEmpty(ctx, reqs)
 	if err != nil {
 		return nil, err
 	}
-	p, parts = p.withoutEmpty(parts)
 	if err := p.fill(ctx, parts, reqs); err != nil {
 		return nil, err
 	}
@@ -61,15 +57,23 @@ func (p *part) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*m
 	return out, nil
 }
 
-// withoutEmpty removes the shards that have no selections.
-func (p *part) withoutEmpty(parts [][]*shard.Selection) (*part, [][]*shard.Selection) {
+// fixNonEmpty is like fix, but returns only the shards that may have matching series, with their selections.
+func (p *part) fixNonEmpty(ctx context.Context, reqs []*model.SelectRequest) (*part, [][]*shard.Selection, error) {
+	if ctx.Err() != nil { // no shard may be left to report it
+		return nil, nil, context.Cause(ctx)
+	}
+	parts, err := p.fixWith(shard.Held.FixUnlessEmpty, reqs)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	remaining := &part{db: p.db, layout: p.layout}
 	for i, x := range parts {
 		if x != nil {
 			remaining.shards = append(remaining.shards, p.shards[i])
 		}
 	}
-	return remaining, slices.DeleteFunc(parts, func(x []*shard.Selection) bool { return x == nil })
+	return remaining, slices.DeleteFunc(parts, func(x []*shard.Selection) bool { return x == nil }), nil
 }
 
 // ordered joins the filled selections of all shards for the request with a number.

@@ -40,7 +40,8 @@ const (
 func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) (_ []*model.Stream, err error) {
 	ctx, read := p.db.opts.Budget.Ensure(ctx)
 	defer read.Close()
-	parts, err := p.fix(reqs)
+	held := len(p.shards)
+	p, parts, err := p.fixForStreams(ctx, reqs)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +65,7 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 	}
 	out, pieceBytes := make([]*model.Stream, len(reqs)), pieceBytesOf(budget.Of(ctx), matches)
 	if len(reqs) > 0 && reqs[0].Merged {
-		pieceBytes = max(minPieceBytes, pieceBytes/int64(len(p.db.shards()))*int64(len(p.shards)))
+		pieceBytes = max(minPieceBytes, pieceBytes/int64(len(p.db.shards()))*int64(held))
 	}
 	for k, req := range reqs {
 		without, m := together, matches[k]
@@ -108,6 +109,16 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 		out[k].Unlabelled, out[k].Untyped = absent[k].together, absent[k].types
 	}
 	return out, nil
+}
+
+// fixForStreams is like fix, but returns only the shards that may have matching series. A narrowed request needs all
+// shards, because Stream.Untyped also describes the series that its added matchers omit.
+func (p *part) fixForStreams(ctx context.Context, reqs []*model.SelectRequest) (*part, [][]*shard.Selection, error) {
+	if slices.ContainsFunc(reqs, func(req *model.SelectRequest) bool { return len(req.Narrowed) > 0 }) {
+		parts, err := p.fix(reqs)
+		return p, parts, err
+	}
+	return p.fixNonEmpty(ctx, reqs)
 }
 
 // find returns the matches of each request in all shards.

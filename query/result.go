@@ -68,6 +68,9 @@ func (r *Result) EstimateNotes() (warnings, infos []string) {
 
 // Notes returns the result's warnings and info annotations as text, at most max of each.
 func Notes(expr string, a annotations.Annotations, max int) (warnings, infos []string) {
+	if len(a) == 0 { // AsStrings would allocate for max annotations.
+		return []string{}, []string{}
+	}
 	return a.AsStrings(expr, max, max)
 }
 

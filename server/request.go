@@ -128,8 +128,9 @@ func (s *Server) serve(rc *fasthttp.RequestCtx, path string, m routing.Match) {
 	}
 
 	// 5. The client's quota (package quota).
-	s.quotas.Attach(rc, id.Caller())
-	chargeClient, exceeded := s.quotas.Begin(id.Caller(), countsAsRead(r))
+	caller := id.Caller()
+	s.quotas.Attach(rc, caller)
+	chargeClient, exceeded := s.quotas.Begin(caller, countsAsRead(r))
 	if exceeded != "" {
 		quota.Pause(rc)
 		rejectOverQuota(rc, r, exceeded)
