@@ -76,6 +76,15 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 			slices.ContainsFunc(parts, func(x []*shard.Selection) bool { return !x[k].Divisible(without) }) {
 			continue
 		}
+		if req.Limited() && (without == "" || absent[k].together) {
+			if out[k], err = p.selectFirst(ctx, parts, k, req.Limit, m, pieceBytes); err != nil {
+				return nil, err
+			}
+			if out[k] != nil {
+				continue
+			}
+		}
+
 		bytes, err := p.estimate(ctx, parts, k, m.All, pieceBytes)
 		if err != nil {
 			return nil, err
