@@ -220,7 +220,10 @@ func (o *queryOptions) measure(ctx context.Context, s shapes, specs []peers.Spec
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	s.fleet.Seed, s.fleet.Lanes, s.fleet.End = 1, lanes, time.Now().Add(-time.Minute).Truncate(15*time.Second)
+
+	s.fleet.Seed = 1
+	s.fleet.Lanes = lanes
+	s.fleet.End = time.Now().Add(-time.Minute).Truncate(15 * time.Second)
 	path := filepath.Join(dir, "bodies")
 	info, err := workload.Fleet(path, s.fleet)
 	if err != nil {
