@@ -73,7 +73,8 @@ func (bs *blockSet) lostManifest() error {
 }
 
 func (bs *blockSet) loadHead() (err error) {
-	bs.head.load(bs.manifest, func(add func(uint32, []byte)) {
+	count, _ := tableLen(bs.opts.FS, bs.opts.Dir, bs.manifest.Table) // only a hint; readTable reports a bad table
+	bs.head.load(bs.manifest, count, func(add func(uint32, []byte)) {
 		err = readTable(bs.opts.FS, bs.opts.Dir, bs.manifest.Table, add)
 	})
 	return err

@@ -113,8 +113,8 @@ func (h *head) clearLocked() {
 	h.publishUsageLocked()
 }
 
-// setLocked makes the head that of a manifest; fill adds the series of its table.
-func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))) {
+// setLocked makes the head that of a manifest. fill adds the series of its table, of which there are about count.
+func (h *head) setLocked(m *Manifest, count int, fill func(add func(no uint32, key []byte))) {
 	h.clearLocked()
 	h.changeAllLocked()
 	h.mu.epoch++
@@ -122,6 +122,7 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	h.mu.written.after = m.Applied
 	h.partition.Store(m.Partition)
 
+	h.mu.keys.Expect(count)
 	fill(func(no uint32, key []byte) { h.numberLocked(no, key, model.Fingerprint(key)) })
 	h.hashAllLocked()
 
@@ -133,26 +134,27 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	}
 }
 
-// hashAllLocked rebuilds byKey at its final size. The loop is short enough for its cache misses to overlap.
+// hashAllLocked rebuilds byKey at its final size.
 func (h *head) hashAllLocked() {
-	h.mu.byKey = serieshash.NewTable(h.mu.byNo.live)
-	for s := range h.mu.byNo.all {
-		fingerprint, _ := h.mu.keys.Summary(s.key)
-		h.mu.byKey.Add(fingerprint, s.no)
-	}
+	h.mu.byKey = serieshash.Build(h.mu.byNo.live, func(yield func(uint64, uint32) bool) {
+		h.mu.byNo.all(func(s *series) bool {
+			fingerprint, _ := h.mu.keys.Summary(s.key)
+			return yield(fingerprint, s.no)
+		})
+	})
 }
 
 // load is setLocked for a shard that is being opened.
-func (h *head) load(m *Manifest, fill func(add func(no uint32, key []byte))) {
+func (h *head) load(m *Manifest, count int, fill func(add func(no uint32, key []byte))) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.setLocked(m, fill)
+	h.setLocked(m, count, fill)
 	h.showLocked()
 }
 
 // replaceLocked is setLocked for a shard that is in use. It returns the sinks to wake.
 func (h *head) replaceLocked(m *Manifest, series *table) []Sink {
-	h.setLocked(m, func(add func(uint32, []byte)) {
+	h.setLocked(m, len(series.entries), func(add func(uint32, []byte)) {
 		for no, key := range series.all {
 			add(no, key)
 		}
@@ -274,7 +276,7 @@ func (h *head) insertLocked(key []byte, fingerprint uint64) *series {
 // numberLocked creates a series that cannot be found by its key yet.
 func (h *head) numberLocked(no uint32, key []byte, fingerprint uint64) *series {
 	packed := h.mu.keys.Add(no, key, fingerprint)
-	s := h.mu.byNo.put(newSeries(no, packed))
+	s := h.mu.byNo.put(no, packed)
 	h.mu.counted.add(key, 1)
 	h.mu.nextNo = max(h.mu.nextNo, no+1)
 	h.mu.numbered++

@@ -3,6 +3,8 @@ package shard
 import (
 	"slices"
 	"unsafe"
+
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 )
 
 // numbers stores the series of a head, and finds them by number. Numbers ascend and are never reused, so series are
@@ -72,23 +74,27 @@ func (n *numbers) pageOf(no uint32) *numberPage {
 	return nil
 }
 
-// put stores a series under its number, which must be unused.
-func (n *numbers) put(s series) *series {
-	p := n.pageOf(s.no)
+// put adds a series with an unused number.
+func (n *numbers) put(no uint32, key serieskeys.Ref) *series {
+	p := n.pageOf(no)
 	if p == nil {
-		p = n.addPage(s.no)
+		p = n.addPage(no)
 	}
 	if len(p.series) == cap(p.series) {
 		n.resize(p, min(p.held+n.growth(p.held), onPage))
 	}
 
-	p.series = append(p.series, s)
-	p.slots[s.no%onPage] = uint16(len(p.series))
+	// Copying a whole series would read the new memory for the write barrier, and cause a second page fault.
+	p.series = p.series[:len(p.series)+1]
+	s := &p.series[len(p.series)-1]
+	s.init(no, key)
+
+	p.slots[no%onPage] = uint16(len(p.series))
 	p.held++
-	n.books[s.no/inBook].held++
+	n.books[no/inBook].held++
 	n.live++
 	n.held++
-	return &p.series[len(p.series)-1]
+	return s
 }
 
 // growth limits the number of series by which a page grows, so that a small head has little spare capacity.

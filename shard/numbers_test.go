@@ -31,7 +31,7 @@ func TestNumbersUnderChurn(t *testing.T) {
 			for range rng.IntN(2 * onPage) {
 				next += 1 + rng.Uint32N(maxGap)
 				want[next] = rng.Int64()
-				n.put(newSeries(next, 0)).lastT = want[next]
+				n.put(next, 0).lastT = want[next]
 			}
 
 			share := rng.Float64()
@@ -58,7 +58,7 @@ func TestSurvivorsDoNotRetainPages(t *testing.T) {
 	var n numbers
 	var gone []uint32
 	for no := range uint32(total) {
-		if s := n.put(newSeries(no, 0)); no%16 != 0 {
+		if s := n.put(no, 0); no%16 != 0 {
 			n.drop(s)
 			gone = append(gone, no)
 		}

@@ -55,8 +55,10 @@ type seriesExpansion struct {
 // maxInlineChunkBytes ensures that the capacity of the chunks fits in series.chunkCap after one more is appended.
 const maxInlineChunkBytes = 32 << 10
 
-func newSeries(no uint32, key serieskeys.Ref) series {
-	return series{no: no, key: key, lastT: math.MinInt64}
+// init makes a zero value a new series.
+func (s *series) init(no uint32, key serieskeys.Ref) {
+	s.lastT = math.MinInt64
+	s.no, s.key = no, key
 }
 
 func (s *series) extension() *seriesExtension { return (*seriesExtension)(s.rest) }

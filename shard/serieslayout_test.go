@@ -11,7 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 )
+
+func newSeries(no uint32, key serieskeys.Ref) (s series) {
+	s.init(no, key)
+	return s
+}
 
 func TestSeriesFitsInCacheLine(t *testing.T) {
 	require.LessOrEqual(t, unsafe.Sizeof(series{}), uintptr(64))

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"math"
 	"path"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -126,20 +128,17 @@ func decodeTable(r io.Reader, fn func(no uint32, key []byte)) error {
 		return err
 	}
 	defer dec.Close()
-	in := bufio.NewReaderSize(dec, tablePiece)
-	n, err := binary.ReadUvarint(in)
+
+	in := tableReader{from: dec}
+	n, err := in.uvarint()
 	var no uint32
-	var key []byte
 	for ; n > 0 && err == nil; n-- {
 		var step uint64
-		if step, err = binary.ReadUvarint(in); err != nil {
-			break
+		var key []byte
+		if step, key, err = in.entry(); err == nil {
+			no += uint32(step)
+			fn(no, key)
 		}
-		if key, err = readKey(in, key[:0]); err != nil {
-			break
-		}
-		no += uint32(step)
-		fn(no, key)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: series table: %w", ErrBadPayload, err)
@@ -147,18 +146,60 @@ func decodeTable(r io.Reader, fn func(no uint32, key []byte)) error {
 	return nil
 }
 
-// readKey appends a key behind its length to dst, which grows by no more than there is.
-func readKey(in *bufio.Reader, dst []byte) ([]byte, error) {
-	n, err := binary.ReadUvarint(in)
-	for n > 0 && err == nil {
-		var piece []byte
-		piece, err = in.Peek(int(min(n, tablePiece)))
-		dst, n = append(dst, piece...), n-uint64(len(piece))
-		if _, derr := in.Discard(len(piece)); err == nil {
-			err = derr
-		}
+// tableReader parses a decompressed table without copying its keys.
+type tableReader struct {
+	from io.Reader
+	buf  []byte
+	at   int   // the offset of the unread part of buf
+	err  error // of from
+}
+
+// entry returns the distance from the previous number, and a key that is valid until the next call.
+func (r *tableReader) entry() (step uint64, key []byte, _ error) {
+	step, err := r.uvarint()
+	if err != nil {
+		return 0, nil, err
 	}
-	return dst, err
+	size, err := r.uvarint()
+	if err != nil {
+		return 0, nil, err
+	}
+
+	unread := r.peek(size)
+	if uint64(len(unread)) < size {
+		return 0, nil, r.err
+	}
+	r.at += int(size)
+	return step, unread[:size], nil
+}
+
+func (r *tableReader) uvarint() (uint64, error) {
+	v, size := binary.Uvarint(r.peek(binary.MaxVarintLen64))
+	if size <= 0 {
+		return 0, cmp.Or(r.err, errors.New("a varint is too long"))
+	}
+	r.at += size
+	return v, nil
+}
+
+// peek returns the unread bytes. They are fewer than n only if r.err is set.
+func (r *tableReader) peek(n uint64) []byte {
+	if uint64(len(r.buf)-r.at) < n {
+		r.fill(n)
+	}
+	return r.buf[r.at:]
+}
+
+// fill reads until n bytes are unread. The buffer grows with the data, because n may be corrupt.
+func (r *tableReader) fill(n uint64) {
+	r.buf = r.buf[:copy(r.buf, r.buf[r.at:])]
+	r.at = 0
+	for uint64(len(r.buf)) < n && r.err == nil {
+		r.buf = slices.Grow(r.buf, tablePiece/2)
+		var read int
+		read, r.err = r.from.Read(r.buf[len(r.buf):cap(r.buf)])
+		r.buf = r.buf[:len(r.buf)+read]
+	}
 }
 
 // tableLen returns how many series a table has, without reading or verifying them.

@@ -23,7 +23,7 @@ func (s *Shard) Wipe(ctx context.Context) error {
 		removed[b.Name] = true
 	}
 	emptyHead := func() {
-		s.head.setLocked(&next, func(func(uint32, []byte)) {})
+		s.head.setLocked(&next, 0, func(func(uint32, []byte)) {})
 		s.head.shown.Store(0)
 	}
 	if err := s.blocks.commit(&next, nil, removed, emptyHead); err != nil {

@@ -67,6 +67,17 @@ func (l *List) window(closed []window, i int) (base uint32, entries []uint16) {
 	return base, entries
 }
 
+// Extend adds a number only if it directly follows the highest one, and reports whether it does. Unlike Add, it is
+// inlined, and never allocates.
+func (l *List) Extend(no uint32) bool {
+	if uint64(no) != uint64(l.open.last)+1 || l.len == 0 {
+		return false
+	}
+	l.open.last = no
+	l.len++
+	return true
+}
+
 // Add adds a number, and reports whether it is new. It copies the list unless the number is the highest.
 func (l *List) Add(no uint32) bool {
 	if l.len > 0 && no <= l.open.last {

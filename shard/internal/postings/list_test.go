@@ -21,7 +21,9 @@ func (s numberSet) filter(other numberSet, has bool) []uint32 {
 
 func listOf(numbers []uint32) (l List) {
 	for _, no := range numbers {
-		l.Add(no)
+		if no%2 == 0 || !l.Extend(no) {
+			l.Add(no)
+		}
 	}
 	return l
 }

@@ -1,6 +1,11 @@
 package serieshash
 
-import "unsafe"
+import (
+	"iter"
+	"unsafe"
+
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
+)
 
 // Table is a hash table of series. The zero value is empty and ready for use.
 type Table struct {
@@ -18,9 +23,24 @@ func newSlot(fingerprint uint64, no uint32) slot {
 	return slot{high: uint32(fingerprint >> 32), low: uint32(fingerprint), no: no}
 }
 
-// NewTable returns an empty table with the capacity for n series, and for some more.
-func NewTable(n int) (t Table) {
+// Build returns a table of n series, given their fingerprints and numbers. It has the capacity for some more.
+func Build(n int, series iter.Seq2[uint64, uint32]) (t Table) {
 	t.resize(n * 8 / 5)
+	t.used = n
+
+	// Each series is placed some time after its slot has been prefetched.
+	var waiting [16]slot
+	i := 0
+	for fingerprint, no := range series {
+		if waiting[i].no != 0 {
+			t.place(waiting[i])
+		}
+		waiting[i] = newSlot(fingerprint, no)
+		prefetch.Value(&t.slots[t.home(waiting[i])])
+		i = (i + 1) % len(waiting)
+	}
+
+	t.placeAll(waiting[:])
 	return t
 }
 
@@ -84,7 +104,12 @@ func (t *Table) resize(slots int) {
 	t.slots = make([]slot, slots+8)
 	// New memory that is read before it is written causes two page faults, and the second interrupts all cores.
 	clear(t.slots)
-	for _, s := range old {
+	t.placeAll(old)
+}
+
+// placeAll places the slots that are not empty.
+func (t *Table) placeAll(slots []slot) {
+	for _, s := range slots {
 		if s.no != 0 {
 			t.place(s)
 		}

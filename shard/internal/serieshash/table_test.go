@@ -40,22 +40,26 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// TestNewTable checks that a table does not grow up to its capacity, and that both halves of a fingerprint count.
-func TestNewTable(t *testing.T) {
-	const n = 1000
+// TestBuild checks that a built table accepts further changes, and that both halves of a fingerprint count.
+func TestBuild(t *testing.T) {
 	fingerprint := func(no uint32) uint64 { return uint64(no/2*2654435761)<<32 | uint64(no%2) }
-	table := NewTable(n)
-	size := table.Bytes()
-	for no := uint32(1); no <= n; no++ {
-		table.Add(fingerprint(no), no)
-	}
+	for _, n := range []uint32{0, 1, 16, 17, 5000} {
+		table := Build(int(n), func(yield func(uint64, uint32) bool) {
+			for no := uint32(1); no <= n && yield(fingerprint(no), no); no++ {
+			}
+		})
+		for no := n + 1; no <= 2*n+20; no++ {
+			table.Add(fingerprint(no), no)
+		}
 
-	if table.Bytes() != size {
-		t.Errorf("the table has grown from %d to %d bytes", size, table.Bytes())
-	}
-	for no := uint32(1); no <= n; no++ {
-		if got := table.Find(fingerprint(no), nil); got != no {
-			t.Fatalf("series %d was found as %d", no, got)
+		for no := 2*n + 20; no > 0; no-- {
+			if got := table.Find(fingerprint(no), nil); got != no {
+				t.Fatalf("built from %d series: series %d was found as %d", n, no, got)
+			}
+			table.Remove(fingerprint(no), no)
+		}
+		if table.Len() != 0 {
+			t.Errorf("built from %d series: %d remain", n, table.Len())
 		}
 	}
 }

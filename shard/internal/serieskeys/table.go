@@ -27,6 +27,8 @@ type Table struct {
 	text, usedText int // bytes of all labels, and of those that a key has
 	garbage        int // bytes of packed that belong to removed keys
 
+	expected int // series that have been announced, and not added yet
+
 	found, previous []uint32 // label numbers of the last two keys that were added
 }
 
@@ -62,6 +64,22 @@ func (k *Table) Replace() *Table {
 	return NewTable(k.symbols)
 }
 
+// Expect announces that so many series are about to be added, which saves copying their keys repeatedly.
+func (k *Table) Expect(series int) { k.expected = series }
+
+// reserve grows packed, once it is full, by what the expected series need if they are like those so far. It grows at
+// most fourfold, because the first series can be unusual.
+func (k *Table) reserve() {
+	const largeRecordBytes, maxGrowth, margin = 64, 3, 1.03
+	if cap(k.packed)-len(k.packed) >= largeRecordBytes {
+		return
+	}
+
+	growth := min(maxGrowth, margin*float64(k.expected)/float64(k.all.Len()))
+	size := len(k.packed) + int(growth*float64(len(k.packed))) + 2*largeRecordBytes
+	k.packed = append(make([]byte, 0, size), k.packed...) // slices.Grow would add up to a quarter
+}
+
 // Add adds an active series with an unused number. It is slow unless that is higher than all others. fingerprint must
 // be the model.Fingerprint of key.
 func (k *Table) Add(no uint32, key []byte, fingerprint uint64) Ref {
@@ -70,6 +88,11 @@ func (k *Table) Add(no uint32, key []byte, fingerprint uint64) Ref {
 	k.all.Add(no)
 	for _, n := range k.found {
 		k.addSeries(n, no)
+	}
+
+	if k.expected > 0 {
+		k.reserve()
+		k.expected--
 	}
 	return k.put(fingerprint, len(key), k.found)
 }
@@ -162,7 +185,7 @@ func (k *Table) addSeries(n, no uint32) {
 
 	switch {
 	case e.count == inList:
-		if k.lists.add(e.first, no) {
+		if k.lists.lists[e.first].Extend(no) || k.lists.add(e.first, no) {
 			k.names[e.name].series++
 		}
 	case e.count > 0 && no > e.first && no-e.first == e.count:

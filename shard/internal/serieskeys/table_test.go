@@ -177,6 +177,20 @@ func TestTableShrinks(t *testing.T) {
 	require.Equal(t, model.AppendKey(nil, first.labels), snapshot.Append(nil, first.ref))
 }
 
+func TestExpectAvoidsSpareCapacity(t *testing.T) {
+	const series = 20_000
+	table := NewTable(&Symbols{})
+	table.Expect(series)
+	sizes := map[int]bool{}
+	for i := range series {
+		add(table, keyOf("a", fmt.Sprint(i%100)))
+		sizes[cap(table.packed)] = true
+	}
+
+	require.LessOrEqual(t, len(sizes), 10, "allocations")
+	require.Less(t, cap(table.packed), len(table.packed)*11/10)
+}
+
 func TestMalformedKeyDoesNotAffectTheNext(t *testing.T) {
 	table, key := NewTable(&Symbols{}), keyOf("a", "b")
 	malformed := add(table, key[:3])
