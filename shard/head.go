@@ -215,8 +215,8 @@ func (h *head) number(items []Item) {
 	defer h.mu.RUnlock()
 	byKey := &h.mu.byKey
 	if byKey.Len() > 0 {
-		for i := range items { // no branch depends on these loads, so their cache misses overlap
-			items[i].no = byKey.Prefetch(items[i].fingerprint)
+		for i := range items {
+			byKey.Prefetch(items[i].fingerprint)
 		}
 	}
 	for i := range items {

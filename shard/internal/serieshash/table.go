@@ -36,7 +36,7 @@ func Build(n int, series iter.Seq2[uint64, uint32]) (t Table) {
 			t.place(waiting[i])
 		}
 		waiting[i] = newSlot(fingerprint, no)
-		prefetch.Value(&t.slots[t.home(waiting[i])])
+		t.Prefetch(fingerprint)
 		i = (i + 1) % len(waiting)
 	}
 
@@ -76,10 +76,10 @@ func (t *Table) Len() int { return t.used }
 // Bytes returns the memory usage.
 func (t *Table) Bytes() int64 { return int64(len(t.slots)) * int64(unsafe.Sizeof(slot{})) }
 
-// Prefetch loads the first slot that Find reads into the CPU cache. The table must not be empty. The caller
-// must store the result, or the compiler removes the load.
-func (t *Table) Prefetch(fingerprint uint64) uint32 {
-	return t.slots[t.home(newSlot(fingerprint, 0))].no
+// Prefetch starts loading the slots that Find usually reads into the CPU cache. The table must not be empty.
+func (t *Table) Prefetch(fingerprint uint64) {
+	const usualSlots = 3
+	prefetch.Memory(unsafe.Pointer(&t.slots[t.home(newSlot(fingerprint, 0))]), usualSlots*unsafe.Sizeof(slot{}))
 }
 
 // Add adds a series whose number is not in the table.
