@@ -76,7 +76,7 @@ func (db *DB) background(ctx context.Context) {
 	var growth walGrowth
 	db.eachWhileActive(ctx, tick, func(ctx context.Context) error {
 		db.disk.Update(db.bucket)
-		if db.caps.local != nil && growth.crowdsDisk(db.log.Stats(), db.opts.SegmentBytes, db.disk.Spare()) {
+		if db.caps.local != nil && growth.crowdsDisk(db.log.ClosedBytes(), db.log.Stats().Bytes, db.opts.SegmentBytes, db.disk.Spare()) {
 			clear(flushed) // Each shard stays due until it has been flushed.
 			db.flushedEarly.Store(new(db.opts.Clock.Now()))
 		}

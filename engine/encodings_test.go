@@ -156,7 +156,7 @@ func TestRollupsAreConvertedAfterHold(t *testing.T) {
 
 // TestRecoveryKeepsLevel has a recovery write the samples of the WAL to blocks.
 func TestRecoveryKeepsLevel(t *testing.T) {
-	dir, _ := killedFolder(t)
+	dir, _ := killedFolder(t, diskOptions())
 	db, err := Open(dir, diskOptions())
 	require.NoError(t, err)
 	_, err = db.Append(t.Context(), jittered("j", start))

@@ -28,10 +28,10 @@ func diskOptions() *Options {
 
 // killedFolder makes a folder as a killed process leaves it: samples in blocks, and others in the
 // log alone, among them those of series that came after the last flush.
-func killedFolder(t *testing.T) (dir string, whole map[string]uint64) {
+func killedFolder(t *testing.T, o *Options) (dir string, whole map[string]uint64) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
-	db, err := Open(dir, diskOptions())
+	db, err := Open(dir, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func killedFolder(t *testing.T) (dir string, whole map[string]uint64) {
 //
 //tier:long
 func TestRecover(t *testing.T) {
-	master, whole := killedFolder(t)
+	master, whole := killedFolder(t, diskOptions())
 	var files []string
 	if err := filepath.WalkDir(master, func(name string, d fs.DirEntry, err error) error {
 		if rel, _ := filepath.Rel(master, name); err == nil && !d.IsDir() && !strings.HasSuffix(name, "LOCK") && !strings.Contains(name, "shards/001") {
@@ -165,7 +165,9 @@ func recoverFolder(t *testing.T, dir string, whole map[string]uint64) {
 // TestRecoverOldDamage: damage in a part of the log that blocks have made superfluous costs
 // nothing, and Recover does not say that it might.
 func TestRecoverOldDamage(t *testing.T) {
-	dir, whole := killedFolder(t)
+	o := diskOptions()
+	o.SegmentBytes = 1 << 20 // so that the flushed entries are too few to be released
+	dir, whole := killedFolder(t, o)
 	segments, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
 	if err != nil || len(segments) == 0 {
 		t.Fatal(segments, err)
@@ -193,7 +195,7 @@ func TestRecoverOldDamage(t *testing.T) {
 
 // TestLostMeta: a folder that has lost its metadata does not open as if it had never had any.
 func TestLostMeta(t *testing.T) {
-	dir, _ := killedFolder(t)
+	dir, _ := killedFolder(t, diskOptions())
 	if err := os.Remove(filepath.Join(dir, "meta.db")); err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal"
 )
 
 // errWriteTooLarge is temporary if a flush can free the space of the WAL.
@@ -34,14 +33,17 @@ type walGrowth struct {
 	next int64
 }
 
-// crowdsDisk reports whether the closed segments use more space than remains above Options.MinFreeBytes. It is true at
-// most once per segment that is written.
-func (g *walGrowth) crowdsDisk(log wal.Stats, segmentBytes, spare int64) bool {
-	closedBytes := int64(log.Segments-1) * segmentBytes
-	if closedBytes <= max(0, spare) || log.Bytes < g.next {
+// crowdsDisk reports whether the closed segments use more space than remains above Options.MinFreeBytes. Until that
+// ends, it is true only once per segmentBytes that are written.
+func (g *walGrowth) crowdsDisk(closedBytes, writtenBytes, segmentBytes, spare int64) bool {
+	if closedBytes <= max(0, spare) {
+		g.next = 0
+		return false
+	}
+	if writtenBytes < g.next {
 		return false
 	}
 
-	g.next = log.Bytes + segmentBytes
+	g.next = writtenBytes + segmentBytes
 	return true
 }

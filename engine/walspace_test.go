@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -104,9 +103,31 @@ func TestSmallDisk(t *testing.T) {
 func TestWALThatCannotShrinkCausesOneFlushPerSegment(t *testing.T) {
 	const segment = 100
 	var g walGrowth
-	require.False(t, g.crowdsDisk(wal.Stats{Segments: 1, Bytes: 50}, segment, -1), "no segment is closed")
-	require.False(t, g.crowdsDisk(wal.Stats{Segments: 3, Bytes: 250}, segment, 200))
-	require.True(t, g.crowdsDisk(wal.Stats{Segments: 3, Bytes: 250}, segment, 199))
-	require.False(t, g.crowdsDisk(wal.Stats{Segments: 4, Bytes: 349}, segment, 0))
-	require.True(t, g.crowdsDisk(wal.Stats{Segments: 4, Bytes: 350}, segment, 0))
+	require.False(t, g.crowdsDisk(0, 50, segment, -1), "no segment is closed")
+	require.False(t, g.crowdsDisk(200, 250, segment, 200))
+	require.True(t, g.crowdsDisk(200, 250, segment, 199))
+	require.False(t, g.crowdsDisk(300, 349, segment, 0))
+	require.True(t, g.crowdsDisk(300, 350, segment, 0))
+
+	require.False(t, g.crowdsDisk(0, 351, segment, 10), "the flush has freed the WAL")
+	require.True(t, g.crowdsDisk(20, 371, segment, 10), "segments are small at a low write rate")
+}
+
+func TestFlushReleasesTheWAL(t *testing.T) {
+	disk := sizedDisk{vfs.NewMem(), 1 << 40}
+	db, err := Open("data", &Options{FS: disk, Clock: clock.NewManual(start), Retention: -1})
+	require.NoError(t, err)
+
+	for at := start.Add(-time.Hour); db.Stats().Log.Bytes < 800_000; at = at.Add(time.Minute) {
+		var b model.Batch
+		for i := range 20_000 {
+			b.Add(labels.FromStrings("__name__", "m", "i", fmt.Sprint(i/100)), at.Add(time.Duration(i%100)*time.Millisecond), 0.1)
+		}
+		_, err := db.Append(t.Context(), &b)
+		require.NoError(t, err)
+	}
+
+	require.NoError(t, db.Flush(t.Context()))
+	require.NoError(t, db.Close())
+	require.Less(t, disk.used("data/wal"), int64(1000))
 }

@@ -20,6 +20,11 @@
 //  6. After a failed write or fsync, the log permanently returns ErrFailed. It does not retry,
 //     because the page cache can no longer be trusted.
 //
+// # Disk space
+//
+// The size of segments follows the write rate (preallocate.go). A truncation deletes the segments without live entries.
+// If few live entries remain in a segment, including the current one, they are copied forward first (release.go).
+//
 // # Group commit
 //
 // With a Pace, the log coordinates independent writers. It learns which streams are usually written

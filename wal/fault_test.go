@@ -16,14 +16,17 @@ import (
 type model struct {
 	base, last map[StreamID]uint64
 	data       map[ref]string
+	votes      map[StreamID]string // the values under voteKey
 }
 
+const voteKey = "vote"
+
 func newModel() *model {
-	return &model{base: map[StreamID]uint64{}, last: map[StreamID]uint64{}, data: map[ref]string{}}
+	return &model{base: map[StreamID]uint64{}, last: map[StreamID]uint64{}, data: map[ref]string{}, votes: map[StreamID]string{}}
 }
 
 func (m *model) clone() *model {
-	return &model{base: maps.Clone(m.base), last: maps.Clone(m.last), data: maps.Clone(m.data)}
+	return &model{base: maps.Clone(m.base), last: maps.Clone(m.last), data: maps.Clone(m.data), votes: maps.Clone(m.votes)}
 }
 
 // diff describes how a log differs, or returns "".
@@ -40,6 +43,11 @@ func (m *model) diff(l *Log) string {
 			return fmt.Sprintf("stream %d holds (%d, %d], not (%d, %d]", s, l.Base(s), l.Last(s), m.base[s], last)
 		}
 	}
+	for s := range StreamID(3) {
+		if vote, _ := l.Value(s, voteKey); string(vote) != m.votes[s] {
+			return fmt.Sprintf("stream %d has the vote %q, not %q", s, vote, m.votes[s])
+		}
+	}
 	if !maps.Equal(got, m.data) {
 		return fmt.Sprintf("%d live entries, not %d", len(got), len(m.data))
 	}
@@ -51,7 +59,7 @@ func (m *model) diff(l *Log) string {
 func step(l *Log, rng *rand.Rand, before *model) (after *model, err error) {
 	m := before.clone()
 	s := StreamID(rng.IntN(3))
-	switch k := rng.IntN(10); {
+	switch k := rng.IntN(11); {
 	case k < 6:
 		var es []Entry
 		for range 1 + rng.IntN(4) {
@@ -67,6 +75,9 @@ func step(l *Log, rng *rand.Rand, before *model) (after *model, err error) {
 			delete(m.data, ref{s, m.base[s] + 1})
 		}
 		err = l.TruncateFront(s, upto)
+	case k == 10:
+		m.votes[s] = fmt.Sprint(rng.Int())
+		err = l.SetValue(s, voteKey, []byte(m.votes[s]))
 	case m.last[s] > m.base[s]:
 		from := m.last[s]
 		delete(m.data, ref{s, from})

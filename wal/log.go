@@ -46,17 +46,21 @@ type Log struct {
 	allocation allocation
 	number     uint64 // of the last batch; changed under stMu too
 	oldest     uint64 // segment
-	spare      []byte
-	usualBytes int // the slowly decaying maximum of the sizes of batches
-	scanBuf    []byte
-	offline    bool // being verified, not opened
-	healing    bool // opened once more, after a quarantine
+	// closedSizes has the size of each segment from oldest to the one before seq.
+	closedSizes []int64
+	truncated   bool // entries have been discarded since Open
+	spare       []byte
+	usualBytes  int // the slowly decaying maximum of the sizes of batches
+	scanBuf     []byte
+	offline     bool // being verified, not opened
+	healing     bool // opened once more, after a quarantine
 
 	opened  time.Time
 	writing atomic.Int64 // when what is asked of the disk now was begun, in nanoseconds since opened; 0: nothing is
 
-	statsMu sync.Mutex
-	stats   Stats
+	statsMu     sync.Mutex
+	stats       Stats
+	closedBytes int64 // the sum of closedSizes
 }
 
 // batch is the records of callers that wait for the same fsync.
@@ -81,7 +85,7 @@ type Stats struct {
 // cuts a torn tail. All or nothing; one opener at a time.
 func Open(dir string, o *Options) (_ *Log, err error) {
 	l := &Log{dir: dir, st: newState(), write: make(chan struct{}, 1), opened: time.Now()}
-	l.allocation = allocation{step: minAllocationStep, stepped: l.opened}
+	l.allocation = allocation{step: minAllocationStep, segmentTarget: minAllocationStep, measuredAt: l.opened}
 	if o != nil {
 		l.opts = *o
 	}
@@ -334,10 +338,7 @@ func (l *Log) newBatchFrom(buf []byte) *batch {
 func (l *Log) writeBatch(b *batch) (err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("%w: %w", ErrFailed, err)
-			l.mu.Lock()
-			l.mu.failed = err
-			l.mu.Unlock()
+			err = l.failLocked(err)
 		}
 	}()
 	if len(b.buf) == batchHeader {
@@ -345,16 +346,36 @@ func (l *Log) writeBatch(b *batch) (err error) {
 	}
 	l.beginWriting()
 	defer l.writing.Store(0)
-	if l.off+int64(len(b.buf)) > l.opts.SegmentSize && l.off > segmentHeader {
-		if err := l.nextSegment(); err != nil {
-			return err
-		}
+	return l.appendBatch(b.buf)
+}
+
+// failLocked stops the log permanently. The caller must hold l.write.
+func (l *Log) failLocked(err error) error {
+	err = fmt.Errorf("%w: %w", ErrFailed, err)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.failed = err
+	return err
+}
+
+// appendBatch writes one batch, to a new segment if that is due.
+func (l *Log) appendBatch(buf []byte) error {
+	var err error
+	switch {
+	case l.off == segmentHeader: // A crash may have interrupted roll.
+		err = l.putOpening()
+	case l.segmentEndsBefore(int64(len(buf))):
+		err = l.nextSegment()
 	}
-	return l.put(b.buf)
+	if err != nil {
+		return err
+	}
+	return l.put(buf)
 }
 
 // put writes one batch at the end of the segment, syncs it and applies it to the state.
 func (l *Log) put(buf []byte) error {
+	l.allocation.written += int64(len(buf))
 	if err := l.extendFor(l.off + int64(len(buf))); err != nil {
 		return err
 	}
@@ -385,7 +406,7 @@ func (l *Log) put(buf []byte) error {
 	return err
 }
 
-// nextSegment closes the full segment and begins the next one.
+// nextSegment closes the current segment and begins the next one.
 func (l *Log) nextSegment() error {
 	// What is preallocated and unused would look like missing batches to nobody, but
 	// would take room on disk until the segment is dropped.
@@ -397,6 +418,8 @@ func (l *Log) nextSegment() error {
 	}
 	l.noteProgress()
 	l.f = nil
+	l.closedSizes = append(l.closedSizes, l.off)
+	l.allocation.adjust(time.Now(), l.opts.SegmentSize)
 	return l.roll(l.seq + 1)
 }
 
@@ -433,6 +456,11 @@ func (l *Log) roll(seq uint64) error {
 		l.oldest = seq
 	}
 	l.countSegments()
+	return l.putOpening()
+}
+
+// putOpening writes the first batch of a segment, unless the log has no streams.
+func (l *Log) putOpening() error {
 	l.stMu.RLock()
 	opening := l.st.opening(make([]byte, batchHeader))
 	l.stMu.RUnlock()
@@ -458,7 +486,7 @@ func (l *Log) control(kind byte, s StreamID, at func(last uint64) (index, then u
 }
 
 // TruncateFront says that entries up to the index, inclusive, are no longer needed.
-// Durable on return; segments that hold no live entry go.
+// It is durable on return, and segments that are mostly unused have been deleted; see release.go.
 func (l *Log) TruncateFront(s StreamID, upto uint64) error {
 	l.stMu.RLock()
 	x, ok := l.st.streams[s]
@@ -476,7 +504,7 @@ func (l *Log) TruncateFront(s StreamID, upto uint64) error {
 	if err := l.control(kindFront, s, func(last uint64) (uint64, uint64) { return min(upto, last), last }); err != nil {
 		return err
 	}
-	return l.dropSegments()
+	return l.releaseTruncated()
 }
 
 // TruncateBack cuts the entries from the index on; it may come again with other
@@ -495,7 +523,7 @@ func (l *Log) Reset(s StreamID, base uint64) error {
 	if err := l.control(kindReset, s, func(uint64) (uint64, uint64) { return base, base }); err != nil {
 		return err
 	}
-	return l.dropSegments()
+	return l.releaseTruncated()
 }
 
 // Value is a small value under a key, beside a stream.
@@ -591,14 +619,26 @@ func (l *Log) Stats() Stats {
 	return l.stats
 }
 
-// countSegments is for whoever has made or removed one.
+// ClosedBytes returns the size of all segments except the one that is being written. Truncating every stream would
+// free at least that much disk space.
+func (l *Log) ClosedBytes() (bytes int64) {
+	l.statsMu.Lock()
+	defer l.statsMu.Unlock()
+	return l.closedBytes
+}
+
+// countSegments updates the statistics after a segment has been created or deleted.
 func (l *Log) countSegments() {
 	l.statsMu.Lock()
 	defer l.statsMu.Unlock()
 	l.stats.Segments = int(l.seq - l.oldest + 1)
+	l.closedBytes = 0
+	for _, bytes := range l.closedSizes {
+		l.closedBytes += bytes
+	}
 }
 
-// Close waits for the batch under way and closes the files. Idempotent.
+// Close waits for the batch in flight, releases unused disk space and closes the files. It is idempotent.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	if l.mu.closed {
@@ -611,15 +651,28 @@ func (l *Log) Close() error {
 	errs := []error{l.await(begun)}
 	l.write <- struct{}{}
 	defer l.unlock()
+	errs = append(errs, l.shrinkLocked())
 	if l.f != nil {
-		l.mu.Lock()
-		failed := l.mu.failed
-		l.mu.Unlock()
-		if failed == nil { // give back what was preallocated and not used
-			errs = append(errs, l.f.Truncate(l.off), l.f.Sync())
-		}
 		errs = append(errs, l.f.Close())
 		l.f = nil
 	}
 	return errors.Join(append(errs, l.lock.Close())...)
+}
+
+// shrinkLocked releases the space of discarded entries and the preallocated space, unless the log has failed.
+func (l *Log) shrinkLocked() error {
+	l.mu.Lock()
+	failed := l.mu.failed
+	l.mu.Unlock()
+	if failed != nil {
+		return nil
+	}
+
+	// A log that has only been opened keeps its discarded entries, because a Salvage may need them.
+	if l.truncated {
+		if err := l.releaseLocked(l.policyAtClose()); err != nil {
+			return err
+		}
+	}
+	return errors.Join(l.f.Truncate(l.off), l.f.Sync())
 }

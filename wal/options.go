@@ -11,7 +11,7 @@ import (
 // Options configure a log. A nil *Options or a zero field selects the default.
 type Options struct {
 	FS          vfs.FS // default: the operating system's file system
-	SegmentSize int64  // bytes at which a new segment is started. Default: 64 MiB
+	SegmentSize int64  // maximum size of a segment, which is smaller at low write rates. Default: 64 MiB
 	Logger      *slog.Logger
 	// Pace lets more writers share an fsync in a log with many independent writers. With 0, every
 	// writer writes immediately. Otherwise:
@@ -23,8 +23,8 @@ type Options struct {
 	// Quarantine lets a corrupt log open without the data that follows the corruption; see
 	// Log.Doubt. It is for callers that can fetch that data from a replica. Without it, Open fails.
 	Quarantine bool
-	// Reserve is the number of free bytes on the disk that the log does not use for optional writes. It neither
-	// preallocates a segment nor copies entries forward if that would leave less.
+	// Reserve is the number of free bytes on the disk that the log does not use for optional writes. It does not
+	// preallocate a segment, start one early or copy entries forward if that would leave less.
 	Reserve int64
 	// BeforeTruncate, if set, is called by TruncateFront while the entries up to the index can still be read.
 	BeforeTruncate func(s StreamID, upto uint64)

@@ -50,6 +50,27 @@ func TestPreallocationFollowsWriteRate(t *testing.T) {
 	})
 }
 
+func TestSegmentSizeFollowsWriteRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const batch, maxSize = 128 << 10, 8 << 20
+		l, err := Open("log", &Options{FS: vfs.NewMem(), SegmentSize: maxSize})
+		require.NoError(t, err)
+
+		// lastSize writes a batch per pause until some segments are complete, and returns the size of the last one.
+		lastSize := func(segments uint64, pause time.Duration) int64 {
+			for end := l.seq + segments; l.seq < end; {
+				time.Sleep(pause)
+				appendBytes(t, l, batch)
+			}
+			return l.closedSizes[len(l.closedSizes)-1]
+		}
+		require.InDelta(t, maxSize, lastSize(1, time.Millisecond), batch, "the first segment already has the maximum size")
+		require.InDelta(t, 20*batch, lastSize(3, segmentPeriod/20), 2*batch)
+		require.InDelta(t, minAllocationStep, lastSize(2, time.Hour), batch)
+		require.NoError(t, l.Close())
+	})
+}
+
 // A power cut during a batch that needs more space must not look like the loss of an acknowledged one.
 func TestNoDoubtAfterPowerCutDuringExtension(t *testing.T) {
 	for seed := range uint64(20) {

@@ -76,7 +76,10 @@ func (l *Log) recoverOrQuarantine() error {
 		if err := l.quarantine(damage); err != nil {
 			return err
 		}
-		l.st, l.number, l.oldest = newState(), 0, 0
+		l.st = newState()
+		l.number = 0
+		l.oldest = 0
+		l.closedSizes = nil
 		l.healing = true
 		l.countDamage()
 		err = l.recover()
@@ -168,10 +171,5 @@ func (l *Log) heal() error {
 	if len(buf) == batchHeader {
 		return nil
 	}
-	if l.off+int64(len(buf)) > l.opts.SegmentSize {
-		if err := l.nextSegment(); err != nil {
-			return err
-		}
-	}
-	return l.put(buf)
+	return l.appendBatch(buf)
 }

@@ -30,7 +30,7 @@ func (c *rangeCursor) seek() (ok bool) {
 // first entry is not live, and ends a range early at the end of its stream.
 //
 // Unlike Replay, it does not wait for writers and can run while streams are truncated. It then returns
-// ErrNotFound if a segment that it needs has been removed. An entry's Data is valid only during the call.
+// ErrNotFound if an entry that it needs has been discarded and its segment deleted. An entry's Data is valid only during the call.
 func (l *Log) ReadRanges(ranges []Range, fn func(*Entry) error) (err error) {
 	cursors := map[StreamID]*rangeCursor{}
 	l.stMu.RLock()
@@ -58,10 +58,31 @@ func earliest(cursors map[StreamID]*rangeCursor) (p position) {
 	return p
 }
 
+// followCopies moves the cursors in a deleted segment to the entries that have been copied forward. It reports whether
+// each of them has such a copy.
+func (l *Log) followCopies(seq uint64, cursors map[StreamID]*rangeCursor) bool {
+	l.stMu.RLock()
+	defer l.stMu.RUnlock()
+	for id, c := range cursors {
+		if c.at.seq != seq {
+			continue
+		}
+
+		c.stream = *l.st.streams[id]
+		if !c.seek() || c.at.seq == seq {
+			return false
+		}
+	}
+	return true
+}
+
 // readRangesIn advances the cursors past one segment, and removes those that reach their end.
 func (l *Log) readRangesIn(seq uint64, cursors map[StreamID]*rangeCursor, fn func(*Entry) error) (err error) {
 	r, err := openSegment(l.fs, l.dir, seq, nil)
 	if errors.Is(err, fs.ErrNotExist) {
+		if l.followCopies(seq, cursors) {
+			return nil
+		}
 		return fmt.Errorf("%w: %w", ErrNotFound, err)
 	}
 	if err != nil {
@@ -81,7 +102,8 @@ func (l *Log) readRangesIn(seq uint64, cursors map[StreamID]*rangeCursor, fn fun
 				return nil
 			}
 			found = true
-			if c.First++; !c.seek() {
+			c.First++
+			if !c.seek() {
 				delete(cursors, c.Stream)
 			}
 			return fn(&rec.entry)

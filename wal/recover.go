@@ -142,6 +142,7 @@ func (l *Log) endSegment(r *segmentReader, newest int64, last bool) error {
 		if dirty {
 			return &CorruptionError{Path: r.path, Offset: r.off, Err: errChecksum}
 		}
+		l.closedSizes = append(l.closedSizes, r.size)
 		return nil
 	}
 	if dirty {

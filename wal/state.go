@@ -11,7 +11,7 @@ type position struct {
 	index uint64
 	seq   uint64
 	off   uint32
-	size  uint32 // of the data of that entry
+	size  uint32 // of the stream's entries in the batch, at most
 }
 
 // stream is what the log knows of one stream.
@@ -53,8 +53,9 @@ func (st *state) absorb(r *record, seq uint64, off int64) error {
 		}
 		s.last = i
 		if n := len(s.at); n == 0 || s.at[n-1].seq != seq || s.at[n-1].off != uint32(off) {
-			s.at = append(s.at, position{index: i, seq: seq, off: uint32(off), size: uint32(len(r.entry.Data))})
+			s.at = append(s.at, position{index: i, seq: seq, off: uint32(off)})
 		}
+		s.at[len(s.at)-1].size += uint32(r.entry.size())
 	case kindFront:
 		if s.base = max(s.base, i); s.base > s.last {
 			s.last = s.base // the entries between lay in segments that are gone
@@ -66,7 +67,9 @@ func (st *state) absorb(r *record, seq uint64, off int64) error {
 		n := sort.Search(len(s.at), func(k int) bool { return s.at[k].index > s.last })
 		s.at = slices.Clone(s.at[:n]) // a reader may hold the old one
 	case kindReset:
-		s.base, s.last, s.at = i, i, nil
+		s.base = i
+		s.last = i
+		s.at = nil
 	case kindValue:
 		s.values[string(r.key)] = slices.Clone(r.entry.Data)
 	}
@@ -86,16 +89,15 @@ func (s *stream) trim() {
 	}
 }
 
-// exceeds tells whether the live entries are sure to have more than so many bytes, without reading them.
-func (s *stream) exceeds(bytes int64) bool {
+// liveBytes returns an upper bound for the size of the live entries. It stops counting once that exceeds limit.
+func (s *stream) liveBytes(limit int64) (bytes int64) {
 	for _, p := range s.at {
-		if p.index > s.base {
-			if bytes -= int64(p.size); bytes < 0 {
-				return true
-			}
+		bytes += int64(p.size)
+		if bytes > limit {
+			break
 		}
 	}
-	return false
+	return bytes
 }
 
 // missing returns a stream of which live entries lie in no segment that is there.
