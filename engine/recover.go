@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -360,7 +361,11 @@ func (r *recovery) rebuild(o shard.Options, l model.Layout, t tail) ([]error, er
 		case err != nil:
 			return nil, err
 		case newer:
-			return shard.RebuildManifest(o, outdated, t.base+1, nextNo)
+			damage, err := shard.RebuildManifest(o, outdated, t.base+1, nextNo)
+			if err != nil {
+				return nil, err
+			}
+			return damage, r.findUncovered(o, m.Applied)
 		}
 	}
 	// A compaction replaces blocks without a WAL entry, so an unlisted block may have the samples of a missing one.
@@ -377,6 +382,25 @@ func (r *recovery) rebuild(o shard.Options, l model.Layout, t tail) ([]error, er
 		return nil, err
 	}
 	return damage, r.findUnreplaced(o, m, missing)
+}
+
+// findUncovered reports the WAL entries after an outdated manifest that precede a block of the rebuilt one, but are in no block.
+func (r *recovery) findUncovered(o shard.Options, covered uint64) error {
+	m, err := shard.ReadManifest(o.FS, o.Dir)
+	if err != nil {
+		return err
+	}
+
+	slices.SortFunc(m.Blocks, func(a, b shard.BlockRef) int { return cmp.Compare(a.FromIndex, b.FromIndex) })
+	for _, b := range m.Blocks {
+		if b.FromIndex > covered+1 {
+			r.find(fmt.Errorf("shard %d: no block contains WAL entries %d to %d", o.ID, covered+1, b.FromIndex-1),
+				"any samples of these entries that had not expired or been deleted")
+			r.loseWrites(math.MinInt64)
+		}
+		covered = max(covered, b.ToIndex)
+	}
+	return nil
 }
 
 // findUnreplaced reports the missing blocks of the manifest old for which the rebuilt manifest has no replacement.

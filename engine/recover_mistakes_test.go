@@ -155,6 +155,13 @@ func (h *dirHistory) mistakes(t *testing.T, foreign map[string]string) (list []d
 	}
 	swap(segments[0], segments[len(segments)-1], false)
 	swap("FORMAT", "meta.db", true)
+	list = append(list, dirMistake{name: "restore an old shard and only its newest block", apply: func(t *testing.T, dir string) {
+		blocks := glob("shards/000/*.blk")
+		newest := blocks[len(blocks)-1]
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, "shards/000")))
+		copyOver(t, filepath.Join(h.copies["unflushed"], "shards/000"), filepath.Join(dir, "shards/000"))
+		copyOver(t, filepath.Join(h.current, newest), filepath.Join(dir, newest))
+	}})
 	list = append(list, dirMistake{"interrupt the recovery from a swap", func(t *testing.T, dir string) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, recoveringName), nil, 0o644))
 		for _, move := range [][2]string{{shards[0], shards[0] + movingSuffix}, {shards[1], shards[0]}} {
