@@ -73,6 +73,7 @@ func (db *DB) background(ctx context.Context) {
 	})
 	started := db.opts.Clock.Now()
 	flushed := slices.Repeat([]time.Time{started}, len(db.shards()))
+	ages := db.loadFlushAges()
 	var growth walGrowth
 	db.eachWhileActive(ctx, tick, func(ctx context.Context) error {
 		db.disk.Update(db.bucket)
@@ -85,6 +86,9 @@ func (db *DB) background(ctx context.Context) {
 		}
 		if db.opts.Clock.Now().Sub(started) >= db.opts.FlushInterval {
 			db.ages.SetShortRuns(timing.ShortRuns{})
+		}
+		if err := db.updateFlushAges(ages, flushed); err != nil {
+			return err
 		}
 		return db.flushDue(ctx, flushed)
 	})

@@ -116,7 +116,7 @@ type DB struct {
 // the data and tier directories, and verifies that they belong together before it changes any file.
 // It fails with ErrWrongDirectory or ErrTierMissing if they do not.
 //
-// The flush and maintenance timers start at Open. If a program repeatedly exits before they fire, Open does that
+// Flushes and maintenance run in the background. If a program repeatedly exits before they are due, Open does that
 // work itself, once per Options.FlushInterval, unless Options.LongRunning is set.
 //
 // Relative paths refer to the working directory at the time of the call.

@@ -81,7 +81,7 @@ type Options struct {
 	Objects ObjectOptions
 	// NodeName is the name of the cluster node. It identifies the owner of a directory in errors.
 	NodeName string
-	// FlushInterval is the maximum time that samples stay in the head. Default: 2 hours.
+	// FlushInterval is the maximum time that samples stay in the head, including earlier runs. Default: 2 hours.
 	FlushInterval time.Duration
 	// LongRunning declares that short runs are restarts or crashes. Open then never makes up for background work,
 	// and retention trusts a clock that has jumped only after 24 hours of running time. Replicate implies it.
@@ -128,7 +128,8 @@ type Options struct {
 	// ScrubRate is the rate, in bytes per second, at which blocks are read in the background to
 	// verify their checksums. 0 disables scrubbing.
 	ScrubRate int64
-	// SegmentBytes is the size of a WAL segment. Default: 64 MiB, or less on a file system smaller than 2 GiB.
+	// SegmentBytes is the maximum size of a WAL segment. Segments are smaller at low write rates.
+	// Default: 64 MiB, or less on a file system smaller than 2 GiB.
 	SegmentBytes int64
 	// PostponeCrashingJobs records the running jobs in the data directory, and delays a job during which the
 	// process has died repeatedly. See budget.Jobs.TrackCrashes.
