@@ -46,9 +46,19 @@ type blockPlan struct {
 	deletedBy uint64  // the last Delete that is
 	verify    bool    // read the blocks back, because they replace raw samples that are about to be dropped
 	fromHead  bool    // see block.WriterOptions.FromHead
+	finished  bool    // see compaction.finished
 
 	staged *pendingBlock // the name and hash of the only block, if it is that of a seal
 	origin block.Origin  // likewise
+}
+
+// encoding returns the tier whose chunk length and compression the blocks have. A finished hot window is kept for days, and
+// is no longer read by rules or by the default range of a dashboard, so it is encoded like a warm one.
+func (p *blockPlan) encoding() Tier {
+	if p.finished {
+		return max(p.tier, Warm)
+	}
+	return p.tier
 }
 
 // inPlaceOf plans blocks for the samples of one, of the same tier and place in the log.
@@ -129,7 +139,7 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan, siblings []*pe
 			ID: strings.TrimSuffix(b.name, path.Ext(b.name)), Shard: bw.opts.ID, Tier: uint8(p.tier), Level: int(p.tier),
 			FromIndex: p.from, ToIndex: p.to, Origin: p.origin,
 		},
-		Compression:     tierCompression(p.tier),
+		Compression:     tierCompression(p.encoding()),
 		Symbols:         &bw.opts.Symbols.labels,
 		FromHead:        p.fromHead,
 		Concurrent:      len(p.starts),
@@ -201,7 +211,7 @@ func (bw *blockWriter) writeSeries(ctx context.Context, ws []*pendingBlock, key 
 		if err := w.w.StartSeries(key, uint64(no)); err != nil {
 			return err
 		}
-		if err := bw.writeChunks(w.w, &part, exPart, p.tier); err != nil {
+		if err := bw.writeChunks(w.w, &part, exPart, p.encoding()); err != nil {
 			return err
 		}
 	}

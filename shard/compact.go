@@ -189,7 +189,7 @@ func (c *compactor) compact(ctx context.Context, job compaction) error {
 func (c *compactor) merge(ctx context.Context, job compaction) error {
 	c.opts.fail("merge-start")
 	src := c.blocks.groupSource(c.manifest, c.view, job.blocks)
-	plan := blockPlan{tier: job.into, cut: c.manifest.Cut, from: job.blocks[0].FromIndex}
+	plan := blockPlan{tier: job.into, cut: c.manifest.Cut, from: job.blocks[0].FromIndex, finished: job.finished}
 	plan.window, plan.starts = c.opts.partsOf(job, c.planner().retention)
 	removed := map[string]bool{}
 	for _, b := range job.blocks {

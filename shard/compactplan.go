@@ -29,6 +29,8 @@ type compaction struct {
 	start  int64 // of the window, in milliseconds
 	// narrowest requests as many parts as possible, whatever the retention is.
 	narrowest bool
+	// finished means that the window is unlikely to receive more samples.
+	finished bool
 }
 
 // tierWindow returns the width of a tier's windows.
@@ -52,11 +54,17 @@ func (p *compactionPlanner) compactions(into Tier, now time.Time) iter.Seq[compa
 				continue
 			}
 			_, end := p.opts.windowOf(start, p.opts.tierWindow(into))
-			if group = p.choose(group, into, end, now); len(group) > 0 && !yield(compaction{blocks: group, into: into, start: start}) {
+			job := compaction{blocks: p.choose(group, into, end, now), into: into, start: start, finished: p.finished(end, now)}
+			if len(job.blocks) > 0 && !yield(job) {
 				return
 			}
 		}
 	}
+}
+
+// finished reports whether a window whose last millisecond is end is unlikely to receive more samples.
+func (p *compactionPlanner) finished(end int64, now time.Time) bool {
+	return end < now.Add(-p.opts.HotWindow).UnixMilli()-1
 }
 
 // choose returns the blocks to compact in a window whose last millisecond is end, or none. Each case is
@@ -65,8 +73,8 @@ func (p *compactionPlanner) choose(group []BlockRef, into Tier, end int64, now t
 	cutoff := func(age time.Duration) int64 { return now.Add(-age).UnixMilli() }
 	promotes := slices.ContainsFunc(group, func(b BlockRef) bool { return b.Tier < into })
 	switch {
-	case into == Hot && end < cutoff(p.opts.HotWindow)-1:
-		// The window is unlikely to receive more samples, so it becomes one run.
+	case into == Hot && p.finished(end, now):
+		// The window becomes one run.
 		return atLeast(2, group)
 	case into == Hot:
 		// The window still receives flushes, which are merged in batches.
