@@ -23,6 +23,7 @@ type diskRun struct {
 	others    []peers.Spec
 	sets      []diskSet
 	stop      bool // measure the clean stop
+	week      bool // measure the first week
 }
 
 // diskResult holds the measurements of one data set.
@@ -39,7 +40,7 @@ func diskBench(ctx context.Context, out *report, args []string) (err error) {
 	var servers serverFlags
 	fs := out.flags()
 	servers.register(fs, "")
-	fs.Lookup("only").Usage = "comma-separated list of servers, data sets and stop; Strandline always runs (default all servers and all sets)"
+	fs.Lookup("only").Usage = "comma-separated list of servers, data sets, week and stop; Strandline always runs (default all servers and all sets)"
 	set := fs.String("set", "", "file of recorded remote write requests (default a new recording of local exporters)")
 	baseline := fs.String("baseline", "", "path of an earlier Strandline binary to compare with")
 	if err := fs.Parse(args); err != nil {
@@ -60,7 +61,7 @@ func diskBench(ctx context.Context, out *report, args []string) (err error) {
 	out.begin("Disk space")
 
 	var recording diskdata.Recording
-	if slices.ContainsFunc(run.sets, func(s diskSet) bool { return s.recorded }) {
+	if run.week || slices.ContainsFunc(run.sets, func(s diskSet) bool { return s.recorded }) {
 		source, err := loadRecording(ctx, &recording, servers, *set, run.dir)
 		if err != nil {
 			return fmt.Errorf("recording: %w", err)
@@ -73,6 +74,11 @@ func diskBench(ctx context.Context, out *report, args []string) (err error) {
 			return err
 		}
 		run.report(out, results)
+	}
+	if run.week {
+		if err := run.measureWeek(ctx, out, &recording); err != nil {
+			return err
+		}
 	}
 	if run.stop {
 		return run.measureStops(ctx, out)
@@ -104,20 +110,24 @@ func newDiskRun(servers serverFlags, baseline string) (*diskRun, error) {
 			run.sets = append(run.sets, diskSets()[set])
 		case name == "stop":
 			run.stop = true
+		case name == "week":
+			run.week = true
 		case slices.Contains(allServers, name):
 			names = append(names, name)
 		default:
-			return nil, fmt.Errorf("--only: unknown name %q: use %s, %s or stop", name, strings.Join(allServers, ", "), diskSetNames())
+			return nil, fmt.Errorf("--only: unknown name %q: use %s, %s, week or stop", name, strings.Join(allServers, ", "), diskSetNames())
 		}
 	}
-	if len(run.sets) == 0 && !run.stop {
+	if len(run.sets) == 0 && !run.stop && !run.week {
 		run.sets = diskSets()
 		run.stop = true
+		run.week = true
 	}
-	if len(run.sets) == 0 {
-		names = nil // The stop involves no peers.
-	} else if len(names) == 0 {
+	if len(names) == 0 {
 		names = allServers
+	}
+	if len(run.sets) == 0 { // The week involves only VictoriaMetrics, and the stop no peer.
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !run.week || name == "prometheus" })
 	}
 	servers.only = "strandline"
 	for _, peer := range allServers[1:] {
@@ -211,6 +221,14 @@ func (run *diskRun) startOwn(ctx context.Context, g *errgroup.Group, r *diskResu
 func (r *diskResult) send(ctx context.Context, p *peers.Process) error {
 	_, err := sendFile(ctx, p, r.bodies)
 	return err
+}
+
+// withCopy is like withServer, for a copy of the server directory src.
+func withCopy(ctx context.Context, spec peers.Spec, src, dir string, fn func(*peers.Process) error) error {
+	if err := os.CopyFS(dir, os.DirFS(src)); err != nil {
+		return err
+	}
+	return withServer(ctx, spec, dir, fn)
 }
 
 // withServer runs a server while fn runs, and then stops it cleanly.

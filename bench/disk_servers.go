@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -24,10 +23,7 @@ type blockSizes struct {
 // measureTier lets Strandline compact a copy of the server directory src, verifies the samples, and measures the blocks.
 func (run *diskRun) measureTier(ctx context.Context, spec peers.Spec, src, tier string, r *diskResult) (blockSizes, error) {
 	dir := src + "-" + tier
-	if err := os.CopyFS(dir, os.DirFS(src)); err != nil {
-		return blockSizes{}, err
-	}
-	err := withServer(ctx, spec, dir, func(p *peers.Process) error {
+	err := withCopy(ctx, spec, src, dir, func(p *peers.Process) error {
 		if err := awaitFirstMaintenance(ctx, p); err != nil {
 			return err
 		}

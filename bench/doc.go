@@ -11,7 +11,7 @@
 //	go run ./bench months [--data DIR]                  query latency, memory and disk usage with months and years of data
 //	go run ./bench kubernetes [--data DIR]              ingestion and queries with the labels, churn and joins of Kubernetes
 //	go run ./bench aging [--only LIST] [--data DIR]     memory, CPU time and disk usage with 500,000 and 5 million ended series
-//	go run ./bench disk [--set FILE] [--only LIST]      bytes per sample by contents, and the CPU time of a clean stop
+//	go run ./bench disk [--set FILE] [--only LIST]      bytes per sample by contents, the first week, and a clean stop
 //	go run ./bench aged-store --data DIR [--ended N]    only writes a data directory with years of pod churn
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
 //	go run ./bench scrape [--scenarios LIST]            CPU time, memory and capacity of scraping, compared with VictoriaMetrics and Prometheus
@@ -45,7 +45,8 @@
 // that flag, the benchmark records Prometheus, and node_exporter if it is in PATH, for a minute.
 //
 // A run takes at least a minute, because Strandline starts to compact a minute after it starts. --only selects data
-// sets, servers or both, and "stop" selects the clean stop. To compare a change with an earlier binary:
+// sets, servers or both. "week" selects the whole data directory after a week of the recording's node_exporter, and
+// "stop" the clean stop. To compare a change with an earlier binary:
 //
 //	go run ./bench disk --only strandline,kubernetes,stop --baseline BINARY
 //

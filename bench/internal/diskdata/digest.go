@@ -57,18 +57,24 @@ type Summary struct {
 	MinT, MaxT int64 // milliseconds, inclusive
 }
 
-// Summarize reads a workload file with one lane.
-func Summarize(path string) (Summary, error) {
+// Summarize reads workload files with one lane.
+func Summarize(paths ...string) (Summary, error) {
 	sum := Summary{MinT: math.MaxInt64, MaxT: math.MinInt64}
 	keys := map[string]bool{}
-	err := eachSeries(path, func(s *prompb.TimeSeries) {
+	add := func(s *prompb.TimeSeries) {
 		keys[seriesKey(s.Labels)] = true
 		sum.Add(s)
 		sum.MinT = min(sum.MinT, s.Samples[0].Timestamp)
 		sum.MaxT = max(sum.MaxT, s.Samples[len(s.Samples)-1].Timestamp)
-	})
+	}
+	for _, path := range paths {
+		if err := eachSeries(path, add); err != nil {
+			return sum, err
+		}
+	}
+
 	sum.Series = len(keys)
-	return sum, err
+	return sum, nil
 }
 
 // eachSeries calls fn for each series with samples in each request of a workload file with one lane. The series

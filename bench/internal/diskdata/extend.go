@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/prometheus/prometheus/prompb"
 )
 
 // Extend returns an evenly spaced selection of about n recorded series, continued for a whole schedule.
@@ -29,6 +31,23 @@ func (r *Recording) Extend(n int, s Schedule) (targets []Target) {
 		targets = append(targets, t)
 	}
 	return targets
+}
+
+// ExtendTargetWith is like Extend, for all series of the first target that has a metric. It returns nil if there is none.
+func (r *Recording) ExtendTargetWith(metric string, s Schedule) []Target {
+	hasName := func(l prompb.Label) bool { return l.Name == "__name__" && l.Value == metric }
+	for _, list := range r.sorted() {
+		if !slices.ContainsFunc(list, func(x *recordedSeries) bool { return slices.ContainsFunc(x.labels, hasName) }) {
+			continue
+		}
+
+		t := Target{times: s.times(newRand(0))}
+		for i, x := range list {
+			t.series = append(t.series, series{x.labels, x.extend(newRand(1 + i))})
+		}
+		return []Target{t}
+	}
+	return nil
 }
 
 func (s *recordedSeries) extend(rnd *rand.Rand) sampler {

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline-db/strandline/bench/workload"
 )
 
-// Target is a scrape target. Its series share their timestamps. It can be written only once.
+// Target is a scrape target. Its series share their timestamps. Each scrape can be written only once.
 type Target struct {
 	times  []int64 // of the scrapes, in milliseconds since the start of the data set
 	series []series
@@ -80,22 +80,29 @@ const (
 )
 
 // Write writes a workload file with one lane, whose requests advance through the scrapes of all targets together.
-func Write(path string, targets []Target, start time.Time) (err error) {
+func Write(path string, targets []Target, start time.Time) error {
+	scrapes := 0
+	for _, t := range targets {
+		scrapes = max(scrapes, len(t.times))
+	}
+	return WriteScrapes(path, targets, start, 0, scrapes)
+}
+
+// WriteScrapes is like Write, for the scrapes from number from up to, but excluding, number to. The calls for the same targets
+// must be in ascending order.
+func WriteScrapes(path string, targets []Target, start time.Time, from, to int) (err error) {
 	file, err := workload.Create(path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	scrapes := 0
-	for _, t := range targets {
-		scrapes = max(scrapes, len(t.times))
-	}
+
 	w := bodyWriter{file: file}
-	for first := 0; first < scrapes; first += scrapesPerBody {
+	for first := from; first < to; first += scrapesPerBody {
 		for _, t := range targets {
 			for _, s := range t.series {
 				before := len(w.samples)
-				w.samples = t.appendSamples(w.samples, s, first, start.UnixMilli())
+				w.samples = t.appendSamples(w.samples, s, first, min(first+scrapesPerBody, to), start.UnixMilli())
 				if err := w.addSeries(s.labels, w.samples[before:]); err != nil {
 					return err
 				}
@@ -105,9 +112,9 @@ func Write(path string, targets []Target, start time.Time) (err error) {
 	return w.flush()
 }
 
-// appendSamples appends the samples of a series in up to scrapesPerBody scrapes.
-func (t Target) appendSamples(samples []prompb.Sample, s series, first int, start int64) []prompb.Sample {
-	for scrape := first; scrape < min(first+scrapesPerBody, len(t.times)); scrape++ {
+// appendSamples appends the samples of a series in the scrapes from first up to, but excluding, end.
+func (t Target) appendSamples(samples []prompb.Sample, s series, first, end int, start int64) []prompb.Sample {
+	for scrape := first; scrape < min(end, len(t.times)); scrape++ {
 		if v, ok := s.next(scrape); ok {
 			samples = append(samples, prompb.Sample{Timestamp: start + t.times[scrape], Value: v})
 		}
