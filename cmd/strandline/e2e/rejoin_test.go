@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 )
@@ -66,29 +65,37 @@ func (c *trio) whole() error {
 // cutTail takes the last bytes that were written off a log, as a disk may that lied.
 func cutTail(t *testing.T, dir string) {
 	t.Helper()
-	harmLog(t, dir, func(written []byte) { clear(written[max(0, len(written)-64):]) })
+	segments := walSegments(t, dir)
+	harmSegment(t, segments[len(segments)-1], func(written []byte) { clear(written[max(0, len(written)-64):]) })
 }
 
 // flipMiddle flips a bit amid what was written to a log.
 func flipMiddle(t *testing.T, dir string) {
 	t.Helper()
-	harmLog(t, dir, func(written []byte) { written[len(written)/2] ^= 4 })
+	segments := walSegments(t, dir)
+	segment := segments[max(0, len(segments)-2)] // The last one may have just been started.
+	harmSegment(t, segment, func(written []byte) { written[len(written)/2] ^= 4 })
 }
 
-// harmLog changes what was written to the last segment of a log.
-func harmLog(t *testing.T, dir string, harm func(written []byte)) {
+// walSegments returns the paths of a data directory's WAL segments, oldest first.
+func walSegments(t *testing.T, dir string) []string {
 	t.Helper()
 	segments, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
 	if err != nil || len(segments) == 0 {
 		t.Fatalf("no log in %s: %v", dir, err)
 	}
-	last := slices.Max(segments)
-	b, err := os.ReadFile(last)
+	return segments
+}
+
+// harmSegment changes the written part of a WAL segment.
+func harmSegment(t *testing.T, segment string, harm func(written []byte)) {
+	t.Helper()
+	b, err := os.ReadFile(segment)
 	if err != nil {
 		t.Fatal(err)
 	}
 	harm(bytes.TrimRight(b, "\x00")) // the rest is preallocated
-	if err := os.WriteFile(last, b, 0o600); err != nil {
+	if err := os.WriteFile(segment, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
