@@ -94,8 +94,17 @@ func comparisonTable(t *testing.T, victoria, prometheus string) string {
 	add(day, "Memory for rules and dashboards: three Strandline nodes, one VictoriaMetrics", "%.0f MiB", row["Strandline"], row[victoria])
 
 	disk := load(t, "disk").section("Cold blocks")
-	row = disk.row("Data", "recorded")
-	add(disk, "Disk space per sample of real exporters, after compaction", "%.2f bytes", row["Total"], row[victoria], row[prometheus])
+	span := func(column string) string {
+		var sizes []float64
+		for _, row := range disk.table("Data") {
+			if strings.HasPrefix(row["Data"], "recorded") {
+				sizes = append(sizes, disk.number(row[column]))
+			}
+		}
+		return fmt.Sprintf("%.2f to %.2f bytes", slices.Min(sizes), slices.Max(sizes))
+	}
+	name := "Disk space per sample of one recording of exporters, from punctual to late scrapes with gaps, after compaction"
+	text += tableRow(name, span("Total"), span(victoria), span(prometheus), disk.link())
 
 	months := load(t, "months").section("2 years")
 	size := func(server string) string {
