@@ -107,6 +107,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}}
 	c.more = func(string) []string { return []string{"--shards=1", "--config", config} }
 	c.holdReleased(engine.LevelVerified - 1)
+	c.holdUpgrades(t)
 	c.place(t)
 	c.form(t)
 	change := func(i int, to string) {

@@ -118,12 +118,29 @@ func (c *trio) replaceAll(t *testing.T, binary string) {
 }
 
 // formWithHold bootstraps a cluster with an earlier release, and upgrades it to the latest one. Its feature level is
-// then held, which an upgrade between two versions with the same maximum level does not cause.
+// then held, also after an upgrade to this version.
 func (c *trio) formWithHold(t *testing.T) {
 	t.Helper()
+	c.holdUpgrades(t)
 	c.programs = [3]string{*beforeHold, *beforeHold, *beforeHold}
 	c.form(t)
 	c.replaceAll(t, *latest)
+}
+
+// holdUpgrades makes the hold after an upgrade to this version apply to all levels. Otherwise, it exempts those that the latest
+// release has recorded as supported, regardless of holdReleased. Call it after setting c.more.
+func (c *trio) holdUpgrades(t *testing.T) {
+	more := c.more
+	previous := map[string]string{} // the last program of each node
+	c.more = func(name string) []string {
+		if i := int(name[1] - '1'); i < len(c.programs) {
+			if previous[name] == *latest && c.programs[i] == program {
+				require.NoError(t, os.Remove(filepath.Join(c.dir, name, "STRANDLINE.OWNER")))
+			}
+			previous[name] = c.programs[i]
+		}
+		return more(name)
+	}
 }
 
 // holdReleased makes the nodes of the latest release and of its predecessor support only a feature level, like a release
