@@ -26,8 +26,9 @@
 //   - tierer moves sealed windows to the object store and back (sealupload.go, sealadopt.go).
 //
 // The head's data structures are in packages that do not depend on this one: internal/serieskeys stores
-// labels, internal/serieshash finds series, and internal/samplebuf stores float samples. Block files are
-// written, read and removed through the interface in internal/storage.
+// and indexes labels, internal/postings compresses the lists of that index, internal/serieshash finds series,
+// and internal/samplebuf stores float samples. The series themselves are stored in pages (numbers.go,
+// serieslayout.go). Block files are written, read and removed through the interface in internal/storage.
 //
 // # Write path
 //

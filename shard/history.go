@@ -10,7 +10,7 @@ import "math"
 const HistoryLimit = math.MaxInt32 - 2
 
 // historicalSeriesBytes is a high estimate of the memory of a series with a few unique labels, without their text.
-const historicalSeriesBytes = 512
+const historicalSeriesBytes = 384
 
 // HistoryUsage describes the historical series in a head.
 type HistoryUsage struct {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -13,7 +14,7 @@ import (
 // TestMemoryOfASeries holds the head of a fleet to its budget. Heap bytes are counted, not
 // estimated.
 func TestMemoryOfASeries(t *testing.T) {
-	const series, scrapes, budget = 50_000, 12, 220
+	const series, scrapes, budget = 50_000, 12, 190
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()
@@ -41,4 +42,34 @@ func TestMemoryOfASeries(t *testing.T) {
 	if told := h.memoryLocked().Total() / series; told < used*9/10 || told > used*11/10 {
 		t.Errorf("the head tells of %d bytes a series, and takes %d", told, used)
 	}
+}
+
+// TestMemoryFollowsChurn replaces most pods repeatedly. The series that remain must not retain the pages, labels and
+// postings of the others, and the head must report what it uses.
+func TestMemoryFollowsChurn(t *testing.T) {
+	const rounds, podsPerRound, seriesPerPod, budget = 8, 2000, 10, 220
+	heap := func() int64 {
+		runtime.GC() // buffers in a sync.Pool survive one collection
+		return liveHeap()
+	}
+
+	before, symbols := heap(), &Symbols{}
+	h := newHead(symbols)
+	for round := range rounds {
+		var ended []uint32
+		for i := range podsPerRound * seriesPerPod {
+			pod := round*podsPerRound + i%podsPerRound // the series of a pod are not consecutive
+			key := model.AppendKey(nil, labels.FromStrings("__name__", fmt.Sprint("metric_", i/podsPerRound), "job", "kubelet",
+				"namespace", fmt.Sprint("team-", pod%40), "pod", fmt.Sprintf("checkout-%016x", pod)))
+			if s := insertSeries(h, key); pod%10 != 0 {
+				ended = append(ended, s.no)
+			}
+		}
+		h.removeLocked(ended)
+	}
+
+	used, series := heap()-before, int64(h.mu.byNo.live)
+	t.Logf("%d bytes per series, reported: %+v", used/series, h.memoryLocked())
+	require.LessOrEqual(t, used/series, int64(budget), "bytes per series")
+	require.InEpsilon(t, used, h.memoryLocked().Total()+symbols.Bytes(), 0.1, "reported bytes")
 }

@@ -65,7 +65,7 @@ func TestAdmitReservesSeries(t *testing.T) {
 
 func TestRejectOverMemory(t *testing.T) {
 	l := newLimiter(t)
-	l.SeriesBytes.Store(l.Usage().Bytes + 700)
+	l.SeriesBytes.Store(l.Usage().Bytes + 600)
 	require.Empty(t, l.RejectOverMemory(write(1, 2), nil))
 	rejected := l.RejectOverMemory(write(1, 2, 1, 3), nil)
 	require.Len(t, rejected, 1)
@@ -74,7 +74,7 @@ func TestRejectOverMemory(t *testing.T) {
 
 func TestLimitBytes(t *testing.T) {
 	l := newLimiter(t)
-	l.SeriesBytes.Store(l.Usage().Bytes + 700)
+	l.SeriesBytes.Store(l.Usage().Bytes + 600)
 	l.LimitBytes(l.Usage().Bytes, 100)
 	require.Len(t, l.RejectOverMemory(write(1, 2), nil), 2)
 	require.Zero(t, l.FreeRatio())
