@@ -11,7 +11,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// The methods in this file read the inverted index. They implement index.Source, and never fail by themselves. A
+// The methods in this file read the inverted index. They implement index.Source, and fail only if a callback does. A
 // postings.List that they return is a snapshot, which requires no lock.
 
 // List returns the series that have a label.
