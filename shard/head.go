@@ -2,13 +2,13 @@ package shard
 
 import (
 	"math"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/internal/samplebuf"
 	"github.com/strandline-db/strandline/shard/internal/serieshash"
@@ -236,15 +236,9 @@ const prefetchedKeys = 32
 // prefetchKeys loads keys into the CPU cache, so that the cache misses overlap. The keys of one shard are scattered
 // across their request, which defeats the hardware prefetcher.
 func prefetchKeys(items []Item) {
-	const line = 64
-	var sum byte
 	for i := range items {
-		key := items[i].Key
-		for at := len(key) - 1; at >= 0; at -= line {
-			sum += key[at] + key[0]
-		}
+		prefetch.Head(items[i].Key, len(items[i].Key))
 	}
-	runtime.KeepAlive(sum) // otherwise the compiler removes the loads
 }
 
 // numberByRefs is number for a batch with references. It looks up only the series whose number is unknown or has ended.

@@ -156,7 +156,11 @@ func (r *windowReader) clear() {
 func (r *windowReader) listAll(w *model.Windows) error {
 	r.reducer.Reset(r.dst, w)
 	r.pending.reset(len(r.senders))
-	r.parts, r.order, r.s.metas, r.rollups.part = r.parts[:0], r.order[:0], r.s.metas[:0], nil
+	r.parts = r.parts[:0]
+	r.order = r.order[:0]
+	r.s.metas = r.s.metas[:0]
+	r.rollups.part = nil
+
 	for sender, x := range r.senders {
 		if err := r.list(sender, x); err != nil {
 			return err

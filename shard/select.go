@@ -107,12 +107,12 @@ type Selection struct {
 // Close unpins the blocks and releases the selection's memory.
 func (s *Selection) Close() error {
 	s.memory.ReleaseTo(0)
+	s.recycle()
 	s.implicitRead.Close()
 	s.EndSnapshot()
 	if s.requests != nil {
 		s.requests.Close()
 	}
-	s.recycle()
 	return s.v.release()
 }
 

@@ -2,12 +2,17 @@ package shard
 
 import (
 	"sync"
+	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/internal/prefetch"
 )
 
 // pooledBatch is the number of series in one allocation that can be recycled.
 const pooledBatch = 64
+
+// recycledShare is the inverse of the share of a read's memory that a selection may leave in a pool. Nothing is charged for
+// that memory, and it takes two garbage collections to free it. Each shard has its own pools.
+const recycledShare = 256
 
 // batchPool is a pool of zeroed batches of series.
 type batchPool[T any] struct{ pool sync.Pool }
@@ -35,8 +40,11 @@ func (p *batchPool[T]) get(taken *[]*[pooledBatch]T) []T {
 	return batch[:]
 }
 
-func (p *batchPool[T]) putAll(batches []*[pooledBatch]T) {
-	for _, batch := range batches {
+// putAll recycles batches up to a size in bytes, and leaves the others to the garbage collector.
+func (p *batchPool[T]) putAll(batches []*[pooledBatch]T, maxBytes int64) {
+	const seriesBytes = max(headSeriesBytes, int(unsafe.Sizeof(blockSeries{})))
+	fitting := min(int64(len(batches)), max(0, maxBytes)/int64(pooledBatch*seriesBytes))
+	for _, batch := range batches[:fitting] {
 		clear(batch[:])
 		p.pool.Put(batch)
 	}
@@ -65,11 +73,12 @@ func (sel *Selection) newBlockSeries(n int) []blockSeries {
 // recycle returns the memory of the series to the pools. Reads from the object store can outlive the selection, and
 // may still use them.
 func (sel *Selection) recycle() {
-	if sel.requests != nil {
+	if sel.requests != nil || len(sel.batches.head)+len(sel.batches.blocks) == 0 {
 		return
 	}
 
-	sel.q.batches.head.putAll(sel.batches.head)
-	sel.q.batches.blocks.putAll(sel.batches.blocks)
+	maxBytes := sel.memory.Read.Remaining() / recycledShare
+	sel.q.batches.head.putAll(sel.batches.head, maxBytes)
+	sel.q.batches.blocks.putAll(sel.batches.blocks, maxBytes)
 	sel.batches = seriesBatches{}
 }

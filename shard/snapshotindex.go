@@ -56,13 +56,7 @@ func (x snapshotIndex) Postings(name, value string) ([]uint32, error) {
 
 // Has implements index.Source.
 func (x snapshotIndex) Has(name string) ([]uint32, error) {
-	if all, allHave := x.ListOfName(name); allHave {
-		return all.AppendTo(nil), nil
-	}
-
-	x.h.mu.RLock()
-	defer x.h.mu.RUnlock()
-	return x.l.postings.Has(name)
+	return x.l.postings.SeriesWith(x.h.mu.RLocker(), name)
 }
 
 // Values implements index.Source.

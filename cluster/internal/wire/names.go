@@ -15,7 +15,7 @@ type Names struct {
 	Request *model.SelectRequest
 }
 
-// PutNames encodes a request. It omits the LabelLimit unless the receiver accepts one, which then returns all items.
+// PutNames encodes a request. It omits the LabelLimit for an older receiver, which then returns all items.
 func PutNames(dst []byte, m Names, receiver Protocol) []byte {
 	dst = PutBytes(PutUvarints(dst, m.Life, m.Query), m.Label)
 	dst = PutSelect(dst, m.Shards, m.Request)

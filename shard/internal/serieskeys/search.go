@@ -97,18 +97,24 @@ func (k *Table) Postings(name, value string) ([]uint32, error) {
 }
 
 // Has implements index.Source.
-func (k *Table) Has(name string) ([]uint32, error) {
-	if all, allHave := k.ListOfName(name); allHave {
+func (k *Table) Has(name string) ([]uint32, error) { return k.SeriesWith(noLock{}, name) }
+
+// SeriesWith returns the series that have a label name. It locks like EachValue, so it decodes nothing under the lock.
+func (k *Table) SeriesWith(lock sync.Locker, name string) ([]uint32, error) {
+	lock.Lock()
+	all, allHave := k.ListOfName(name)
+	series := k.name(name).series
+	lock.Unlock()
+	if allHave {
 		return all.AppendTo(nil), nil
 	}
 
-	labelName := k.name(name)
-	numbers := slices.Grow([]uint32(nil), labelName.series)
-	for _, n := range labelName.values {
-		list := k.listOf(n)
+	numbers := slices.Grow([]uint32(nil), series)
+	err := k.EachValue(lock, name, "", nil, func(_ string, list postings.List) error {
 		numbers = list.AppendTo(numbers)
-	}
-	return postings.SortSet(numbers), nil
+		return nil
+	})
+	return postings.SortSet(numbers), err
 }
 
 // ValueNames implements index.Source.
