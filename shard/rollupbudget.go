@@ -33,9 +33,13 @@ func localRollupPolicy(tier Tier, blockBytes int64) rollupPolicy {
 	return rollupPolicy{grid: rollupGrid(tier), maxBytes: max(blockBytes/2, minRollupBudget), minGain: 2}
 }
 
-// tieredRollupPolicy returns the policy for a block in the object store.
-func tieredRollupPolicy(objectBytes int64) rollupPolicy {
-	return rollupPolicy{grid: rollupGrid(Cold), maxBytes: max(objectBytes/4, minRollupBudget)}
+// tieredRollupPolicy returns the policy for a block in the object store. Its budget is large, because a series without rollups
+// cannot be read while the bucket is unavailable. Without shared timestamps, any budget would exclude most series.
+func tieredRollupPolicy(objectBytes int64, sharesTimestamps bool) rollupPolicy {
+	if !sharesTimestamps {
+		return rollupPolicy{grid: rollupGrid(Cold), maxBytes: math.MaxInt64}
+	}
+	return rollupPolicy{grid: rollupGrid(Cold), maxBytes: max(objectBytes/2, minRollupBudget)}
 }
 
 // pays reports whether a rollup of some bytes is sufficiently faster to read than chunks with a readCost.

@@ -162,7 +162,7 @@ func (o *Options) writeTieredRollups(ctx context.Context, r *block.Reader, name 
 	if err := r.Load(); err != nil {
 		return err
 	}
-	f, err := o.createRollupFile(block.Sequential(ctx), r, name, tieredRollupPolicy(objectBytes))
+	f, err := o.createRollupFile(block.Sequential(ctx), r, name, tieredRollupPolicy(objectBytes, o.sharesRollups()))
 	if err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func (t *tierer) dueReplacements(tiered bool) (due []replacement) {
 }
 
 // updateRollups downloads the newest object whose rollups are outdated, if there is one, and replaces its local files. The
-// old rollups remain usable, so it does not fail if the object is unavailable permanently or the disk is full.
+// old rollups remain usable, so it does not fail if the object is unavailable permanently.
 func (t *tierer) updateRollups(ctx context.Context) error {
 	b, seal := t.nextOutdatedRollups()
 	if b == nil {
@@ -99,7 +99,7 @@ func (t *tierer) updateRollups(ctx context.Context) error {
 	r := replacement{seal: seal, name: b.ref.Name, tiered: true}
 	err := t.opts.runJob(ctx, budget.JobTierDownload, func(ctx context.Context) error { return t.replace(ctx, r) })
 	switch {
-	case err == nil || outOfSpace(err) || errors.Is(err, budget.ErrPostponed):
+	case err == nil || errors.Is(err, budget.ErrPostponed):
 		return nil
 	case errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived):
 		b.keepsRollups.Store(true)

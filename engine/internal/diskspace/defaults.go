@@ -41,6 +41,6 @@ func DefaultMinFree(fsys vfs.FS, dir string) int64 {
 	return int64(min(max(fraction, lowestMinFree), highestMinFree))
 }
 
-// DefaultSegmentBytes returns the size of WAL segments that suits a default from DefaultMinFree. Segments are
-// preallocated and deleted as a whole, so one must be small compared with the reserve.
+// DefaultSegmentBytes returns the maximum size of WAL segments that suits a default from DefaultMinFree. Segments are
+// deleted as a whole, so one must be small compared with the reserve.
 func DefaultSegmentBytes(minFree int64) int64 { return minFree / 4 }
