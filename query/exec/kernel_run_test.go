@@ -4,6 +4,10 @@ import (
 	"context"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // TestLongKernel: a series of much work is computed whole in parts, and left when the query ends.
@@ -25,4 +29,19 @@ func TestLongKernel(t *testing.T) {
 	if err == nil || steps > n/2 {
 		t.Errorf("%d steps of %d were computed: %v", steps, n, err)
 	}
+}
+
+func TestReadingChargesForTheCopyOfAWindow(t *testing.T) {
+	const samples = 100_000
+	charged := func(needsAllSamples bool) int64 {
+		_, read := budget.New(budget.Options{Bytes: 1 << 30, Slots: 1}).Ensure(t.Context())
+		defer read.Close()
+
+		r := &reading{needsAllSamples: needsAllSamples, memory: budget.Meter{Read: read}}
+		r.win.lo = []int32{0}
+		r.win.hi = []int32{samples}
+		require.NoError(t, r.charge())
+		return r.memory.Bytes()
+	}
+	require.EqualValues(t, valueBytes*samples, charged(true)-charged(false))
 }

@@ -56,7 +56,19 @@ func (r *reading) size() int {
 func (r *reading) charge() error {
 	w := &r.win
 	steps := len(w.hi) + 2*len(r.samples) + len(w.before) + len(w.located)
-	return r.memory.GrowTo(footprint.Columns(&r.cols) + r.arenaBytes() + valueBytes*(steps+8*len(r.hists.T)+len(r.hists.Buckets)))
+	histograms := 8*len(r.hists.T) + len(r.hists.Buckets)
+	return r.memory.GrowTo(footprint.Columns(&r.cols) + r.arenaBytes() + valueBytes*(steps+histograms+r.windowCopy()))
+}
+
+// windowCopy returns the number of values for which the kernel may need scratch memory. A kernel that needs all samples,
+// such as that of quantile_over_time, can copy a window.
+func (r *reading) windowCopy() int {
+	w := &r.win
+	if !r.needsAllSamples || len(w.hi) == 0 {
+		return 0
+	}
+	middle := len(w.hi) / 2
+	return int(w.hi[middle] - w.lo[middle])
 }
 
 // arenaBytes returns the charge for the values of the current batch, including the capacity that appending them adds.
@@ -83,6 +95,7 @@ func (m *Memory) keep(r *reading, usedBytes int64, cores int) {
 	r.arena = r.arena[:0]
 	r.load = 0
 	r.batchWork = 0
+	r.needsAllSamples = false
 	r.samples = nil
 	r.read = nil
 	r.memory = budget.Meter{}

@@ -92,6 +92,8 @@ type reading struct {
 	cols   model.Columns
 	win    windows
 	kernel kernel
+	// needsAllSamples is set if the storage cannot reduce the windows for the kernel.
+	needsAllSamples bool
 	// arena has the values of the series that the worker has computed for the current batch, and load is
 	// their size in points.
 	arena []float64
@@ -324,6 +326,7 @@ func (s *selector) prepare(r *reading) {
 // prepareColumns specifies what the storage must return.
 func (s *selector) prepareColumns(r *reading) {
 	r.windows = model.Windows{First: s.when.first, Step: s.when.step, Width: s.width, Count: s.when.n, Need: s.need}
+	r.needsAllSamples = s.need == model.NeedAll
 	r.cols.Fill = downsampled.Fill(s.function)
 	r.cols.Histograms = &r.hists
 	r.hists.Fields = s.fields
