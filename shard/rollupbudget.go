@@ -81,9 +81,12 @@ func newRollupBudget(p rollupPolicy) rollupBudget {
 	return rollupBudget{rollupPolicy: p, limit: priceClasses}
 }
 
+// maxRetries is the number of attempts after the first.
+const maxRetries = 4
+
 // retryPercents returns the share of the budget at which each further attempt aims. It is below 100, because omitting a
 // record changes the compression of the others. The last attempt admits nothing.
-func retryPercents() [4]int64 { return [...]int64{95, 85, 50, 0} }
+func retryPercents() [maxRetries]int64 { return [...]int64{95, 85, 50, 0} }
 
 // admit reports whether a rollup is written, and if so charges its bytes. It is ranked by ownBytes, which counts shared data
 // only in part. cost is the readCost of its chunks.
@@ -100,7 +103,7 @@ func (b *rollupBudget) admit(bytes, ownBytes, cost int64) bool {
 // accepts reports whether the attempt that has resulted in a file of some bytes is the last. Even a file without rollups
 // has about a byte per series, which can exceed the budget.
 func (b *rollupBudget) accepts(fileBytes int64) bool {
-	return fileBytes <= b.maxBytes || b.attempt == len(retryPercents())
+	return fileBytes <= b.maxBytes || b.attempt == maxRetries
 }
 
 // tighten prepares the next attempt, after one whose file was not accepted.
