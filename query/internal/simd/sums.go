@@ -85,7 +85,7 @@ const (
 
 // batchState is the state of a batch after the same number of samples of each window.
 type batchState struct {
-	sums   Sums
+	sums Sums
 	//lint:ignore U1000 Only the assembly uses it.
 	means  Sums // for deviationTerms
 	starts [Batch]int32
