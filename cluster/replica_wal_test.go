@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/wal"
 )
 
 func TestCleanStopReleasesTheRaftLog(t *testing.T) {
@@ -22,7 +25,12 @@ func TestCleanStopReleasesTheRaftLog(t *testing.T) {
 		c.checkAll()
 		c.flush("n3")
 		c.stop("n3")
-		term, _ := log.Value(1, raftlog.KeyCurrentTerm)
+
+		// Not every shard has series.
+		stream := slices.MaxFunc([]wal.StreamID{0, 1, 2, 3}, func(a, b wal.StreamID) int {
+			return cmp.Compare(log.Last(a), log.Last(b))
+		})
+		term, _ := log.Value(stream, raftlog.KeyCurrentTerm)
 
 		segments, err := filepath.Glob(filepath.Join(c.dir, "n3", "wal", "*.wal"))
 		require.NoError(t, err)
@@ -33,10 +41,11 @@ func TestCleanStopReleasesTheRaftLog(t *testing.T) {
 
 		c.start("n3")
 		log = c.nodes["n3"].node.replicas.Log()
-		restored, _ := log.Value(1, raftlog.KeyCurrentTerm)
+		restored, _ := log.Value(stream, raftlog.KeyCurrentTerm)
 		require.Len(t, term, 8)
 		require.GreaterOrEqual(t, string(restored), string(term))
-		require.GreaterOrEqual(t, log.Last(1)-log.Base(1), uint64(4), "the trailing entries remain for other replicas")
+		require.Positive(t, log.Base(stream))
+		require.GreaterOrEqual(t, log.Last(stream)-log.Base(stream), uint64(4), "the trailing entries remain for other replicas")
 		require.Zero(t, log.Stats().Damaged)
 
 		c.stop("n1")
