@@ -11,6 +11,8 @@ const (
 	maxUnpausedBytes = 2 << 20
 	// admissionsPerPause is the number of reads that each client can begin during a pause.
 	admissionsPerPause = 4
+	// largeAllocationBytes is the minimum size of a reservation that is reported to the function of OnLargeAllocation.
+	largeAllocationBytes = 1 << 20
 )
 
 // pause is the state of one call of Budget.Pause.
@@ -29,6 +31,22 @@ func (b *Budget) Pause() (resume func()) {
 	return func() {
 		b.pause.Store(nil)
 		close(p.ended)
+	}
+}
+
+// OnLargeAllocation sets a function that Read.Reserve calls before a read allocates a large buffer. The function may
+// block until the heap has space for that many bytes, or until ctx is canceled. It may call Pause.
+func (b *Budget) OnLargeAllocation(makeRoom func(ctx context.Context, bytes int64)) {
+	b.makeRoom.Store(&makeRoom)
+}
+
+// announce calls the function of OnLargeAllocation if n is large.
+func (r *Read) announce(n int64) {
+	if n < largeAllocationBytes {
+		return
+	}
+	if makeRoom := r.account.budget.makeRoom.Load(); makeRoom != nil {
+		(*makeRoom)(r.ctx, n)
 	}
 }
 

@@ -130,8 +130,11 @@ func (r *Read) Reserve(n int64) error {
 	}
 	if err != nil {
 		r.Release(n)
+		return err
 	}
-	return err
+
+	r.announce(n)
+	return nil
 }
 
 // TryReserve is like Reserve, but reports false instead of waiting or failing.

@@ -81,6 +81,7 @@ type Pool struct {
 // New returns a pool that sets the capacity of reads. It changes no limit until Attach is called.
 func New(s Sizes, reads *budget.Budget) *Pool {
 	p := &Pool{reads: reads, clock: clock.Real{}, readHeap: ReadHeap, freeGarbage: debug.FreeOSMemory}
+	p.throttle.turn = make(chan struct{}, 1)
 	p.sizes.Store(&s)
 	return p
 }
@@ -107,10 +108,12 @@ func (p *Pool) Run(ctx context.Context) {
 	jobs := p.mu.consumers.Jobs
 	p.mu.Unlock()
 
+	p.reads.OnLargeAllocation(func(ctx context.Context, bytes int64) { p.makeRoom(ctx, jobs, bytes) })
+
 	// The guard must keep running during a pause, which cannot stop a read that allocates without reserving.
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		p.repeat(ctx, func() { p.pauseIfDue(ctx, jobs) })
+		p.repeat(ctx, func() { p.pauseIfDue(ctx, jobs, 0) })
 	})
 	p.repeat(ctx, func() { p.balance() })
 	wg.Wait()

@@ -14,6 +14,7 @@ import (
 // and by any amount once the collector uses half of the CPU time. Everything that is allocated meanwhile counts as live,
 // so the next collection begins above the limit. Reads and flushes allocate many times the memory that they keep.
 type throttle struct {
+	turn   chan struct{} // holds a token during pauseIfDue
 	lowest int64        // the minimum of Heap.InUse since the last pause; 0 before the first
 	paused atomic.Int64 // total duration of the pauses, in nanoseconds
 }
@@ -35,10 +36,26 @@ func (t *throttle) resumed(before, after Heap, d time.Duration) {
 	t.paused.Add(int64(d))
 }
 
-// pauseIfDue pauses reads and jobs for a complete garbage collection, if one is due. It must not be called concurrently.
-func (p *Pool) pauseIfDue(ctx context.Context, jobs Jobs) {
+// makeRoom collects the garbage if an allocation would take the heap beyond the limit. Concurrent reads can allocate more
+// than the headroom between two periodic measurements.
+func (p *Pool) makeRoom(ctx context.Context, jobs Jobs, bytes int64) {
+	if p.readHeap().InUse+bytes > p.Limit() {
+		p.pauseIfDue(ctx, jobs, bytes)
+	}
+}
+
+// pauseIfDue pauses reads and jobs for a complete garbage collection, if one is due once the caller has allocated a
+// further number of bytes. Concurrent calls wait for each other.
+func (p *Pool) pauseIfDue(ctx context.Context, jobs Jobs, bytes int64) {
+	select {
+	case p.throttle.turn <- struct{}{}:
+		defer func() { <-p.throttle.turn }()
+	case <-ctx.Done():
+		return
+	}
+
 	before := p.readHeap()
-	due := p.throttle.observe(before, p.Limit())
+	due := p.throttle.observe(Heap{InUse: before.InUse + bytes}, p.Limit())
 	if !due || p.reads.Used()+jobs.Used() == 0 {
 		return
 	}

@@ -91,6 +91,24 @@ func TestGarbageOfAFlushStaysNearTheLimit(t *testing.T) {
 	})
 }
 
+func TestLargeAllocationsStayWithinTheLimitBetweenMeasurements(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newLeakyHeap(t, 700*mib)
+		synctest.Wait()
+		_, read, err := h.pool.reads.Admit(t.Context(), budget.Request{})
+		require.NoError(t, err)
+		defer read.Close()
+
+		// The clock only advances during a pause, so the periodic measurement cannot start one.
+		for range 100 {
+			require.NoError(t, read.Reserve(10*mib))
+			require.LessOrEqual(t, h.lasting+h.garbage.Add(10*mib), int64(1000*mib))
+			read.Release(10 * mib)
+		}
+		require.EqualValues(t, 3, h.pauses())
+	})
+}
+
 func TestNoPauseWithinTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newLeakyHeap(t, 850*mib)
