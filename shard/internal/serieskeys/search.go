@@ -139,8 +139,12 @@ func Decoding(emit func(string, []uint32) error) func(string, postings.List) err
 	}
 }
 
-// valueBatch is the number of postings lists that EachValue copies while it holds the lock.
-const valueBatch = 1024
+// EachValue copies a batch of postings lists while it holds the lock. The first batches are small, because many callers
+// stop after the first value.
+const (
+	minValueBatch = 4
+	maxValueBatch = 1024
+)
 
 // EachValue is like index.Source.Values, but does not decode the postings. It acquires the table's read lock itself, and
 // does not hold it while it calls keep or emit. Series may be added concurrently, but Compact must not be called.
@@ -151,9 +155,9 @@ func (k *Table) EachValue(lock sync.Locker, name, prefix string, keep func(strin
 
 	var matches []uint32
 	var lists []postings.List
-	for len(rest) > 0 {
+	for batch := minValueBatch; len(rest) > 0; batch = min(4*batch, maxValueBatch) {
 		matches = matches[:0]
-		for ; len(rest) > 0 && len(matches) < valueBatch; rest = rest[1:] {
+		for ; len(rest) > 0 && len(matches) < batch; rest = rest[1:] {
 			value := valueOf(texts[rest[0]], name)
 			if strings.HasPrefix(value, prefix) && (keep == nil || keep(value)) {
 				matches = append(matches, rest[0])

@@ -203,7 +203,7 @@ func TestMalformedKeyDoesNotAffectTheNext(t *testing.T) {
 
 // TestEachValueWhileAdding adds series from the callbacks, which is only possible while the lock is not held.
 func TestEachValueWhileAdding(t *testing.T) {
-	const values = 3 * valueBatch
+	const values = 3 * maxValueBatch
 	var mu sync.Mutex
 	table := NewTable(&Symbols{})
 	addPod := func(value string) {
