@@ -47,7 +47,7 @@ export PATH := $(CACHE)/bin:$(PATH)
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -trimpath
 
-.PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
+.PHONY: help build dist dist-test web screenshots demo run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
 .PHONY: test test-binary test-selected test-queue test-others test-repeat
 .PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-cores test-headroom test-long test-race test-kubernetes test-simulation
 .PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
@@ -110,6 +110,9 @@ web-check: # type-check, lint and test the web UI, and verify that the committed
 screenshots: ## save a screenshot of each web UI view in bin/screenshots; requires chromium and Node
 	@$(MODULES)
 	go test -count=1 ./cmd/strandline/e2e -run TestScreenshots -args -screenshots $(CURDIR)/bin/screenshots
+
+demo: build ## build, then serve the generated metrics of a small shop from a temporary directory at 127.0.0.1:9590
+	./bin/strandline demo $(ARGS)
 
 run: build ## build, then serve on ./data at 127.0.0.1:9595; ARGS='--scrape localhost:9100' adds flags
 	./bin/strandline serve --data ./data $(ARGS)

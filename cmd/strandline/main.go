@@ -35,14 +35,14 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "strandline",
 		Short:         "A time-series database for metrics",
-		Example:       "  strandline serve\n  strandline manual tutorial",
+		Example:       "  strandline demo\n  strandline serve\n  strandline manual tutorial",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       versionText(),
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(explainMissingCommand)
-	addGroup(root, "Run a server", newServe(), newCheck(), newCluster(), newStandby(), newPromote(), newFeatureLevel())
+	addGroup(root, "Run a server", newServe(), newDemo(), newCheck(), newCluster(), newStandby(), newPromote(), newFeatureLevel())
 	addGroup(root, "Query and monitor", newQuery(), newLive(), newDashboard(), newSelfAlerts())
 	addGroup(root, "Manage data", newRetention(), newRelabel(), newDelete(), newBackfill())
 	addGroup(root, "Migrate", newImport(), newCompare(), newCopy(), newExport())

@@ -1,0 +1,112 @@
+title: Shop
+description: Orders, revenue, latency and hosts of a small shop. All data is generated.
+tags: [demo]
+range: 15m
+interval: 5s
+annotations:
+- {name: Alerts, alerts: true}
+rows:
+- panels:
+  - title: Active users
+    type: number
+    width: 6
+    unit: integer
+    queries:
+    - expr: sum(shop_active_users)
+  - title: Orders per minute
+    type: number
+    width: 6
+    decimals: 0
+    queries:
+    - expr: 60 * sum(rate(shop_orders_total[1m]))
+  - title: Revenue in the last hour
+    type: number
+    width: 6
+    unit: USD
+    decimals: 0
+    queries:
+    - expr: sum(increase(shop_revenue_dollars_total[1h]))
+  - title: Failed checkouts
+    type: number
+    width: 6
+    unit: ratio
+    decimals: 1
+    thresholds:
+    - {color: green}
+    - {value: 0.05, color: red}
+    queries:
+    - expr: sum(rate(http_requests_total{service="checkout",code=~"5.."}[$__rate_interval])) / sum(rate(http_requests_total{service="checkout"}[$__rate_interval]))
+- title: Services
+  panels:
+  - title: Requests
+    type: graph
+    width: 8
+    height: 6
+    unit: requests/s
+    min: 0
+    queries:
+    - expr: sum by (service) (rate(http_requests_total[$__rate_interval]))
+  - title: Errors
+    type: graph
+    width: 8
+    height: 6
+    unit: ratio
+    queries:
+    - expr: sum by (service) (rate(http_requests_total{code=~"5.."}[$__rate_interval])) / sum by (service) (rate(http_requests_total[$__rate_interval]))
+  - title: Latency, 95th percentile
+    type: graph
+    width: 8
+    height: 6
+    unit: seconds
+    queries:
+    - expr: histogram_quantile(0.95, sum by (service, le) (rate(http_request_duration_seconds_bucket[$__rate_interval])))
+- title: Sales
+  panels:
+  - title: Revenue per hour
+    type: graph
+    width: 16
+    height: 6
+    range: 7d
+    minStep: 1h
+    draw: bars
+    stack: normal
+    unit: USD
+    queries:
+    - expr: sum by (region) (increase(shop_revenue_dollars_total[$__interval]))
+    overrides:
+    - {name: europe, color: green}
+  - title: Active users by region
+    type: graph
+    width: 8
+    height: 6
+    range: 1d
+    min: 0
+    queries:
+    - expr: sum by (region) (shop_active_users)
+    overrides:
+    - {name: europe, color: green}
+- title: Hosts
+  panels:
+  - title: CPU
+    type: graph
+    width: 8
+    height: 6
+    min: 0
+    queries:
+    - expr: host_cpu_usage_ratio
+  - title: Memory
+    type: graph
+    width: 8
+    height: 6
+    min: 0
+    queries:
+    - expr: host_memory_used_bytes
+  - title: Disk space
+    type: graph
+    width: 8
+    height: 6
+    range: 7d
+    min: 0
+    max: 1
+    queries:
+    - expr: host_disk_usage_ratio
