@@ -3,6 +3,7 @@ import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import { follow, go, useAddress } from './address'
 import { alertPageOf } from './alerts/alertlink'
 import { serverNow } from './clock'
+import { DemoNotice } from './demonotice'
 import { Explore } from './explore'
 import { Find, Finding } from './find'
 import { useLazy } from './lazy'
@@ -40,6 +41,7 @@ export function App({ session }: { session: Session }): JSX.Element {
   const View = name === 'Explore' ? Explore : loaded
   return <SessionOf value={session}>
     <Changed value={show}><Finding value={() => find(true)}><SignInGate>
+      <DemoNotice />
       {View ? <View key={JSON.stringify(shown)} />
       : <Page>{failed && <p class="error" role="alert">Failed to load this view. The server may be unreachable or may have been upgraded. Reload the page.</p>}</Page>}
     </SignInGate><Find open={finding} show={find} /></Finding></Changed>
