@@ -1,1 +1,0 @@
-import{G as e,Kt as t,U as n}from"./index-X4Wbknil.js";function r(t=!0){let{full:r,embedded:i}=n(),{data:a,error:o}=e(t&&r?`status/own_series`:``,{},6e4);return a??(!t||i||o!==``?[]:null)}function i(){let e=r();return e?.length===0?`job="strandline"`:e?.map(e=>t(e.name,e.type,e.value)).join(`,`)??``}export{i as n,r as t};
