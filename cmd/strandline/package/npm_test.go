@@ -29,10 +29,12 @@ func TestNPMPackage(t *testing.T) {
 
 	var manifest struct {
 		Version string
+		Main    string
 		Exports map[string]string
 	}
 	require.NoError(t, json.Unmarshal([]byte(command(t, "tar", "-xOf", file, "package/package.json")), &manifest))
 	require.Equal(t, "1.2.3-rc.4", manifest.Version)
+	require.Equal(t, manifest.Exports["default"], manifest.Main)
 	want := []string{"package/", "package/LICENSE", "package/README.md", "package/package.json"}
 	for _, exported := range manifest.Exports {
 		want = append(want, filepath.Join("package", exported))
