@@ -141,10 +141,7 @@ func (c *Client) session(t *target) (served bool, err error) {
 	defer cancel()
 	ws, res, err := c.dialer.DialContext(ctx, t.url, t.header)
 	if err != nil {
-		if res != nil && res.StatusCode/100 == 4 && res.StatusCode != 408 && res.StatusCode != 429 {
-			err = fmt.Errorf("%w: %s", ErrRefused, res.Status)
-		}
-		return false, err
+		return false, handshakeError(res, err)
 	}
 	ws.SetReadLimit(maxFrame)
 	stop := context.AfterFunc(c.ctx, func() { _ = ws.Close() }) // the read then ends
@@ -170,6 +167,22 @@ func (c *Client) session(t *target) (served bool, err error) {
 		c.endLongest(ws)
 	}
 	return true, err
+}
+
+// handshakeError adds the response, which can be nil, to the error of a handshake. It wraps ErrRefused if a retry cannot succeed.
+func handshakeError(res *http.Response, err error) error {
+	if res == nil {
+		return err
+	}
+
+	switch code := res.StatusCode; {
+	case code == http.StatusUpgradeRequired:
+		return fmt.Errorf("%w: %s: a proxy has removed the Upgrade header; configure it to forward WebSockets, or connect to the server directly", ErrRefused, res.Status)
+	case code/100 == 4 && code != http.StatusRequestTimeout && code != http.StatusTooManyRequests:
+		return fmt.Errorf("%w: %s", ErrRefused, res.Status)
+	default:
+		return fmt.Errorf("%w: the response to the WebSocket request was %s", err, res.Status)
+	}
 }
 
 // endLongest ends the subscription that the server closed the connection for, since its

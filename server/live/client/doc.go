@@ -7,6 +7,9 @@
 // the latest 65,536. If the caller reads too slowly, newer updates replace older ones and the loss is
 // reported as Dropped, as on the server.
 //
+// Proxies must forward WebSockets. Unlike the browser client, a Client does not fall back to polling, which
+// cannot deliver raw samples or report every correction.
+//
 // If late samples change steps that are older than the server's live-horizon, the server reports only
 // their range. The client reloads it from /api/v1/query_range and /api/v1/query, and delivers the steps
 // that differ as corrections. This covers the newest 11,000 steps of a subscription. Transient failures
