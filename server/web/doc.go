@@ -6,8 +6,8 @@
 // checker, the linter and the unit tests, rejects import cycles, and verifies that dist is up to date.
 // The browser tests are in cmd/strandline/e2e.
 //
-// The directory src/client is the browser client for live queries. The UI imports its connection, its storage of steps
-// and its repairs. The build also bundles it as dist/client, which this package serves and `make dist` packs for npm.
+// The directory src/client is the browser client for live queries. The UI imports its connection, its feeds and its
+// storage of steps. The build also bundles it as dist/client, which this package serves and `make dist` packs for npm.
 //
 // This package serves only static files, which contain no data and require no authentication. The UI
 // loads all data from the HTTP API after the user signs in. Each HTML response has a new

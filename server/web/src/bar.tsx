@@ -1,6 +1,7 @@
 import { createContext, type JSX } from 'preact'
 import { useContext, useEffect, useState } from 'preact/hooks'
 import { base, useAddress } from './address'
+import { pollInterval } from './client/feed'
 import { serverNow } from './clock'
 import { FindButton } from './find'
 import { restoreFocus } from './focus'
@@ -63,6 +64,8 @@ function PreferenceButtons(): JSX.Element {
   </span>
 }
 
+const pollingHint = `Updating every ${pollInterval} seconds, because the WebSocket connection failed. For immediate updates, make sure that proxies forward WebSockets.`
+
 /** The live status as a dot and a label. A click pauses or resumes live updates. */
 function LiveStatus({ span, newest, go }: Time): JSX.Element | null {
   const { state } = useSession().live
@@ -77,7 +80,8 @@ function LiveStatus({ span, newest, go }: Time): JSX.Element | null {
   let word: string = state.is
   if (state.is === 'denied') word = 'signed out'
   if (state.is === 'reconnecting') word = `reconnecting in ${Math.max(0, Math.ceil((state.at - Date.now()) / 1000))} s${newest > 0 ? `, stale since ${time(newest)}` : ''}`
-  return <button class={`state ${state.is.replace(' ', '-')}`} title="Pause live updates and fix the time range in the URL" onClick={() => go(pausedAt(span, Math.floor(newest > 0 ? newest : serverNow())))}>
+  const title = `${state.is === 'polling' ? `${pollingHint}\n` : ''}Pause live updates and fix the time range in the URL`
+  return <button class={`state ${state.is.replace(' ', '-')}`} title={title} onClick={() => go(pausedAt(span, Math.floor(newest > 0 ? newest : serverNow())))}>
     <span class="dot" />{word}
   </button>
 }

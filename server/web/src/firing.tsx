@@ -1,12 +1,13 @@
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { pollInterval } from './client/feed'
 import { plural } from './format'
 import { usePolled } from './polled'
 import { Result } from './result'
 import { useSession } from './session'
 
 const step = 5 // seconds
-const pollInterval = 15_000 // ms
+const pushedInterval = 15 // seconds between requests while the live query signals changes
 
 /**
  * The number of firing alerts, as the rules report it. ALERTS cannot provide that number, because its series outlast
@@ -14,13 +15,14 @@ const pollInterval = 15_000 // ms
  */
 export function Firing(): JSX.Element | null {
   const { live, entered, denied } = useSession()
-  const { data, warnings, error, again } = usePolled<{ alerts: { state: string }[] }>(entered ? 'alerts' : '', {}, pollInterval)
+  const interval = live.state.is === 'polling' ? pollInterval : pushedInterval
+  const { data, warnings, error, again } = usePolled<{ alerts: { state: string }[] }>(entered ? 'alerts' : '', {}, 1000 * interval)
   const [series, setSeries] = useState<number | null>(null)
   useEffect(() => {
     if (!entered) return undefined // nobody has signed in yet
     const result = new Result(step)
     return live.subscribe({
-      query: 'count(ALERTS{alertstate="firing"})', range: () => step, result, on: {
+      query: 'count(ALERTS{alertstate="firing"})', result, on: {
         data: () => {
           result.trim(result.newest)
           setSeries(result.steps.get(Math.round(result.newest * 1000))?.values[0] ?? 0)

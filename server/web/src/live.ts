@@ -1,5 +1,5 @@
 import { base } from './address'
-import { Connection, openSocket } from './client/connection'
+import { Connection, diagnosisTimeout, openSocket } from './client/connection'
 import { clock } from './clock'
 import type { Server } from './server'
 
@@ -11,9 +11,9 @@ export function liveConnection(server: Server, changed: () => void): Connection 
     retriesDenied: false, // the session calls retry after the user has signed in
     open: () => Promise.resolve().then(() => openSocket(new URL(base, location.href), server.team)),
     diagnose: async () => {
-      const { roles, team } = await server.who()
+      const { roles, team } = await server.who(AbortSignal.timeout(diagnosisTimeout))
       const hasTeam = server.team === '' || server.team === team
-      return { cause: roles.includes('read') && hasTeam ? 'outage' : 'forbidden' }
+      return roles.includes('read') && hasTeam ? null : { cause: 'forbidden' }
     },
   })
 }

@@ -34,21 +34,22 @@ function queriesWith(valueOf: (query: string, t: number) => number | null, warni
     return () => undefined
   }
   const polls = vi.fn()
-  const live = { state: { is: 'live' }, unreachable: false, subscribe, hold: () => vi.fn() }
+  const live = { state: { is: 'live' }, unreachable: false, interrupted: false, subscribe, hold: () => vi.fn(), verify: vi.fn(), awaitHistories: (own: Promise<void>) => own }
   const session: unknown = { server: { answer }, polls, live, units: new Map([['x', '']]), listen: vi.fn(), judge: vi.fn() }
-  return { queries: new Queries(session as Session, vi.fn()), requests, subscriptions, polls, live }
+  return { queries: new Queries(session as Session, vi.fn()), requests, subscriptions, polls }
 }
 
-/** Opens a live query over two hours, of which the live connection delivers only the newest step. */
-function withGap(history: () => number, warnings?: string[]) {
+/** Opens a live query over two hours, and pushes its newest step after the first request for the history. */
+async function withHistory(history: () => number, warnings?: string[]) {
   const { queries, subscriptions } = queriesWith(history, warnings)
   queries.show(['x'], { range: 7200, end: null }, 60)
+  await vi.advanceTimersByTimeAsync(200)
   const [{ on, result }] = subscriptions as [Subscription]
   const push = (t = now): void => {
     result.put(t, [[result.intern({}), '1']])
     on.data([], t)
   }
-  on.missing(now - 7200, now - 60)
+  on.started?.()
   push()
   return { queries, on, push }
 }
@@ -57,31 +58,16 @@ function overloaded(): number {
   throw new Error('overloaded')
 }
 
-test('a live query has no figures until its history has been loaded', async () => {
-  const { queries } = withGap(() => 9000)
-  await vi.advanceTimersByTimeAsync(50)
-  expect(queries.frame.rows).toEqual([])
-  await vi.advanceTimersByTimeAsync(1000)
-  expect(queries.frame.rows[0]?.max).toBe(9000)
-})
-
-test('the values of an interrupted backfill have the time of its last step', async () => {
-  const { queries, subscriptions, live } = queriesWith(() => 1)
+test('a live query is drawn after one request, without a frame from the socket', async () => {
+  const { queries, requests } = queriesWith(() => 9000)
   queries.show(['x'], { range: 3600, end: null }, 15)
-  const [{ on, result }] = subscriptions as [Subscription]
-  result.begun = now - 3600
-  result.put(now - 3000, [[result.intern({}), '1']])
-  on.data([], now)
-  await vi.advanceTimersByTimeAsync(1000)
-  expect(queries.frame.rows[0]?.last).toBe(1)
-  expect(queries.valuesTime()).toBeUndefined()
-  live.unreachable = true
-  expect(queries.valuesTime()).toBe(now - 3000)
+  await vi.advanceTimersByTimeAsync(200)
+  expect([queries.frame.rows[0]?.values, queries.old, requests]).toEqual([Array(240).fill(9000), false, ['x']])
 })
 
 test('missing history is reported until a retry succeeds', async () => {
   const history = vi.fn(overloaded)
-  const { queries, push } = withGap(history)
+  const { queries, push } = await withHistory(history)
   await vi.advanceTimersByTimeAsync(1000)
   push()
   expect(queries.panes.flatMap(warningsOf)).toEqual([expect.stringMatching(/^The figures are incomplete: .*overloaded$/)])
@@ -91,7 +77,7 @@ test('missing history is reported until a retry succeeds', async () => {
 })
 
 test('several gaps have one warning, until they leave the time range', async () => {
-  const { queries, on, push } = withGap(overloaded)
+  const { queries, on, push } = await withHistory(overloaded)
   on.missing(now + 60, now + 120)
   await vi.advanceTimersByTimeAsync(1000)
   expect(queries.panes.flatMap(warningsOf)).toHaveLength(1)
@@ -102,17 +88,19 @@ test('several gaps have one warning, until they leave the time range', async () 
 })
 
 test('a later gap keeps the warnings of the history', async () => {
-  const { queries, on } = withGap(() => 9000, ['partial response'])
+  const { queries, on } = await withHistory(() => 9000, ['partial response'])
   await vi.advanceTimersByTimeAsync(1000)
   on.missing(now + 60, now + 120)
   await vi.advanceTimersByTimeAsync(1000)
   expect(queries.panes.flatMap(warningsOf)).toEqual(['partial response'])
 })
 
-test.each([[() => 9000, true], [overloaded, false]])('history does not clear the error of a live query (%#)', async (history, ended) => {
-  const { queries, on } = withGap(history)
+test.each([true, false])('a retry of the history does not clear the error of a subscription (ended: %s)', async ended => {
+  const history = vi.fn(overloaded)
+  const { queries, on } = await withHistory(history)
   on.error('too many samples', ended, 'execution')
-  await vi.advanceTimersByTimeAsync(1000)
+  history.mockReturnValue(9000)
+  await vi.advanceTimersByTimeAsync(60_000)
   expect(queries.panes[0]?.error).toBe('too many samples')
 })
 
@@ -139,10 +127,10 @@ test.each([
   expect([isSampled(queries.frame.rows, 15), requests.length]).toEqual([notice, count])
 })
 
-test('only a query that the server rejects counts as exceeding the live limits', () => {
-  vi.stubGlobal('document', { hidden: true })
+test('only a query that the server rejects counts as exceeding the live limits', async () => {
   const { queries, subscriptions, polls } = queriesWith(() => 1)
   queries.show([`x{a="${'a'.repeat(30_000)}"}`, 'x'], { range: 300, end: null }, 60)
+  await vi.advanceTimersByTimeAsync(200)
   expect(subscriptions).toHaveLength(1)
   expect(polls).not.toHaveBeenCalled()
   subscriptions[0]?.on.error('too many subscriptions', true, 'limit')
@@ -189,24 +177,25 @@ test('an ended series has the time of its last sample, not of its last point', a
 })
 
 test('an instant panel shows a new metric before its next step', async () => {
-  const { queries, subscriptions } = queriesWith((_, t) => t >= now + 11 ? 7 : null)
+  const { queries } = queriesWith((_, t) => t >= now + 11 ? 7 : null)
   await vi.advanceTimersByTimeAsync(10_000)
   queries.show(['x'], { range: 30, end: null }, 30, { instant: true })
-  const [{ on, result }] = subscriptions as [Subscription]
-  result.put(now, [])
-  on.data([], now)
   await vi.advanceTimersByTimeAsync(500)
   expect(queries.frame.rows).toEqual([])
   await vi.advanceTimersByTimeAsync(3000)
   expect([queries.frame.rows[0]?.last, queries.panes[0]?.hint]).toEqual([7, null])
 })
 
-/** Opens a live query over an hour, all of whose steps arrive with the value 1. */
+/** Opens a live query over an hour, whose history has the value 1. valueOf applies to later requests. */
 async function withSteps(valueOf: (query: string, t: number) => number | null, options = {}) {
-  const { queries, subscriptions, requests } = queriesWith(valueOf)
+  let loaded = false
+  const { queries, subscriptions, requests } = queriesWith((query, t) => loaded ? valueOf(query, t) : 1)
   queries.show(['x'], { range: 3600, end: null }, 60, options)
+  await vi.advanceTimersByTimeAsync(200)
   const [{ on, result }] = subscriptions as [Subscription]
-  for (const t of stepTimes(now - 3600, now, 60)) result.put(t, [[result.intern({}), '1']])
+  loaded = true
+  on.started?.()
+  result.put(now, [[result.intern({}), '1']])
   on.data([], now)
   await vi.advanceTimersByTimeAsync(1000)
   requests.length = 0
@@ -251,7 +240,6 @@ test('the extremes of changed steps are reloaded', async () => {
 })
 
 test('a polled query picks up late samples', async () => {
-  vi.stubGlobal('document', { hidden: false })
   const { queries, on } = await withSteps((_, t) => t === now - 600 ? 50 : 1)
   on.error('too many subscriptions', true, 'limit')
   await vi.advanceTimersByTimeAsync(600_000)

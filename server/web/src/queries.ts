@@ -1,16 +1,16 @@
 import { day, runsOf, stepTimes } from './calendar'
-import { dependsOnRange } from './client/connection'
-import { Repairs, type Failure } from './client/repairs'
+import { Feed, type QueryError } from './client/feed'
+import type { Failure } from './client/repairs'
 import { maxSteps } from './client/time'
 import { rest, sleep } from './client/wait'
-import { serverNow } from './clock'
+import { clock, serverNow } from './clock'
 import { Extremes, isDense, maxBandSeries, plainSelector } from './extremes'
 import { duration, time, type Unit } from './format'
 import { defaultInterval } from './interval'
 import { LastSamples } from './lastsample'
 import { limit } from './limit'
 import { assemble, Result, type Frame, type Labels, type Matrix, type Sample, type Series } from './result'
-import { errorMessage, truncationWarning, type Server } from './server'
+import { errorMessage, ServerError, truncationWarning, type Server } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
 import { spanStart, stepOf, type Span } from './span'
@@ -26,23 +26,25 @@ export interface Pane {
   hint: Hint | null // why there is nothing
   warnings: string[] // of range queries
   instantWarnings: string[]
-  liveWarnings: string[] // of all live steps and repairs so far
-  repairs?: Repairs // of a live or polled query
+  liveWarnings: string[] // of all pushed steps so far
+  feed?: Feed // of a live query
   extremes?: Extremes // unlike result.extremes, also while they are loading
   watch: (() => void) | null // starts the instant queries when the first result arrives
   lastSamples?: LastSamples // absent if the query is empty
   asked: number // milliseconds of Date.now
-  took: number | null // milliseconds, of a range query
+  took: number | null // milliseconds, of the first range query
   stop: () => void
 }
 
 const describe = (prefix: string, failure?: Failure | null): string[] => failure ? [`${prefix} data starting at ${time(failure.from)}: ${errorMessage(failure.error)}`] : []
 
+const queryError = (e: unknown): QueryError => ({ type: e instanceof ServerError ? e.kind : '', message: errorMessage(e) })
+
 /** Returns the distinct warnings and infos of a query. */
 export const warningsOf = (p: Pane): string[] => [...new Set([
   ...p.warnings, ...p.instantWarnings, ...p.liveWarnings,
-  ...describe('The figures may be outdated: failed to reload', p.repairs?.reloadFailure),
-  ...describe('The figures are incomplete: failed to load', p.repairs?.gapFailure),
+  ...describe('The figures may be outdated: failed to reload', p.feed?.repairs.reloadFailure),
+  ...describe('The figures are incomplete: failed to load', p.feed?.repairs.gapFailure),
 ])]
 
 /** Returns the sampling notice of an empty result, or '' if the step cannot be the cause. */
@@ -71,10 +73,6 @@ export interface Options {
 
 const leastWait = 5 // seconds between two requests for what is not pushed
 
-const pollReloadInterval = 60 // seconds between reloads of a polled query, for which the server reports no changes
-
-const maxLiveQuery = 20_000 // characters; with JSON escaping, a longer query can exceed the 64 KiB limit of a live message
-
 const maxFreshStep = 60 // seconds; with a longer step, the newest step is too old to count as the current value
 const [minWarningsInterval, maxWarningsInterval] = [300, 1800] // seconds between instant queries that only look for warnings
 
@@ -83,8 +81,6 @@ const emptyPauses = [0, 2, 4, 8, 16] // seconds before each instant query for a 
 const densityDelay = 1000 // ms until the density of samples is checked, so that it does not slow down the first result or typing
 
 const mostSteps = 3000 // that a live result may gather; a range has up to 800
-
-const backfillPause = 500 // ms between two pictures of a backfill, which drawing would slow down
 
 const nothing: Frame = { start: 0, end: 0, step: 1, times: [], rows: [], histograms: [] }
 
@@ -106,18 +102,16 @@ export class Queries {
   private step = 1
   private options: Options = {}
   private drawing = 0
-  private pause = 0
   private readonly leave: () => void
 
   /** The frame contains the maxLines highest series of each query. server can have the view of a rule, and can change before show. */
   constructor(private readonly session: Session, private readonly changed: () => void, private readonly maxLines = Infinity, public server: Server = session.server) {
     let refused = session.denied
-    let offline = false
     let unreachable = session.live.unreachable
     this.leave = session.listen(() => {
-      if (refused && !session.denied || this.options.until && offline && !this.isOffline()) this.again()
-      offline = this.isOffline()
-      if (unreachable && !session.live.unreachable && this.span.end === null) {
+      const outageEnded = unreachable && !session.live.unreachable
+      if (refused && !session.denied || this.options.until && outageEnded) this.again()
+      if (outageEnded && this.span.end === null) {
         for (const p of this.panes) p.asked = Date.now() // the queries did not run during the outage
       }
       unreachable = session.live.unreachable
@@ -131,7 +125,6 @@ export class Queries {
     this.leave()
     for (const p of this.panes) p.stop()
     cancelAnimationFrame(this.drawing)
-    clearTimeout(this.pause)
   }
 
   /** Shows the results of these queries from now on. Without a step of its own it is that of the span. */
@@ -165,19 +158,9 @@ export class Queries {
     this.show(this.panes.map(p => p.query), this.span, this.step, this.options)
   }
 
-  /** Reports whether a live query has not received all of its history yet. */
-  backfills(): boolean {
-    return this.panes.some(p => p.ready && p.result.backfills(this.frame.end - this.frame.start))
-  }
-
-  /** Returns the time of the frame's last values, or undefined if it has none or its history is still arriving. */
+  /** Returns the time of the frame's last values, or undefined if it has none. */
   valuesTime(): number | undefined {
-    const end = this.frame.times.at(-1)
-    if (end === undefined || this.frame.rows.length === 0) return undefined
-    if (!this.backfills()) return end
-    if (!this.session.live.unreachable) return undefined
-    // An interrupted backfill ends before the frame does.
-    return Math.min(end, ...this.panes.filter(p => p.ready).map(p => Math.max(p.result.newest, p.result.latest ?? -Infinity)))
+    return this.frame.rows.length === 0 ? undefined : this.frame.times.at(-1)
   }
 
   private start(query: string, key: string): Pane {
@@ -189,7 +172,7 @@ export class Queries {
       this.draw()
     }, () => undefined) // numbers will do
     const abort = new AbortController()
-    const { range, end, from } = this.span
+    const { range, end } = this.span
     pane.lastSamples = new LastSamples(this.server, query, this.step, abort.signal, () => this.draw())
     pane.watch = () => {
       if (end === null && this.step > leastWait) void this.watchEmpty(pane, abort.signal)
@@ -197,58 +180,44 @@ export class Queries {
       if (this.step > defaultInterval) void this.watchExtremes(pane, abort.signal)
       else if (this.options.statistics) void this.watchDensity(pane, abort.signal)
     }
-    if (end !== null) {
-      pane.result.now = serverNow()
-      pane.stop = () => abort.abort()
-      void this.fetchFixed(pane, end - range, end, abort.signal)
+    pane.stop = () => abort.abort()
+    if (end === null) {
+      pane.feed = this.follow(pane, abort.signal)
       return pane
     }
-    const repairs = this.repairsOf(pane, abort.signal)
-    pane.repairs = repairs
-    // Live queries align their steps in UTC, and have the view of their connection.
-    if (query.length > maxLiveQuery || dependsOnRange(query) || this.options.localDays || this.server.ruleView) {
-      const release = this.session.live.hold()
-      pane.stop = () => {
-        abort.abort()
-        release()
-      }
-      void this.poll(pane, abort.signal)
-      return pane
-    }
-    const unsubscribe = this.session.live.subscribe({
-      query, range: () => from ? Math.ceil(serverNow() - from.time) + pane.result.step : range, result: pane.result, on: {
-        connected: () => repairs.retry(),
-        data: annotations => {
-          pane.liveWarnings = [...new Set([...pane.liveWarnings, ...annotations])]
-          this.came(pane)
-        },
-        error: (text, ended, type) => {
-          if (type === 'limit') {
-            unsubscribe()
-            this.session.polls(1)
-            abort.signal.addEventListener('abort', () => this.session.polls(-1))
-            void this.poll(pane, abort.signal)
-            return
-          }
-          if (ended) {
-            pane.ready = false
-            abort.abort() // the result of a pending request would clear the error
-          }
-          this.fail(pane, text)
-        },
-        missing: (from, to) => void repairs.fill(from, to),
-        changed: (from, to) => this.invalidate(pane, from, to),
-      },
-    })
-    pane.stop = () => {
-      abort.abort()
-      unsubscribe()
-    }
+    pane.result.now = serverNow()
+    void this.fetchFixed(pane, end - range, end, abort.signal)
     return pane
   }
 
-  private isOffline(): boolean {
-    return ['connecting', 'reconnecting'].includes(this.session.live.state.is)
+  /** Starts the feed of a live query. */
+  private follow(pane: Pane, signal: AbortSignal): Feed {
+    const { span, session } = this
+    const feed: Feed = new Feed(session.live, clock, {
+      query: pane.query,
+      result: pane.result,
+      // Subscriptions align their steps in UTC, and have the view of their connection.
+      pollOnly: Boolean(this.options.localDays) || Boolean(this.server.ruleView),
+      start: end => spanStart(span, end),
+      load: (from, to) => this.load(pane, from, to, signal),
+      describe: queryError,
+      on: {
+        update: () => {
+          if (feed.ended) pane.ready = false
+          if (feed.error) this.fail(pane, feed.error.message)
+          else if (feed.ready) this.came(pane)
+        },
+        pushed: annotations => {
+          pane.liveWarnings = [...new Set([...pane.liveWarnings, ...annotations])]
+        },
+        invalidated: from => pane.extremes?.invalidate(from),
+        limited: () => {
+          session.polls(1)
+          signal.addEventListener('abort', () => session.polls(-1))
+        },
+      },
+    }, signal)
+    return feed
   }
 
   private isStep(t: number): boolean {
@@ -265,12 +234,10 @@ export class Queries {
     // A hidden page is not drawn, which else trims.
     if (this.span.end === null && result.steps.size > mostSteps) result.trim(result.newest - this.span.range)
     pane.error = ''
-    if (!pane.ready && pane.repairs?.filling) return // the figures would cover only the newest steps
     pane.watch?.()
     pane.watch = null
     pane.ready = true
-    if (result.backfills(this.span.range)) this.pause ||= setTimeout(() => this.draw(), backfillPause)
-    else this.draw()
+    this.draw()
   }
 
   /** Runs a range query for the steps from one time to another, both inclusive, and stores them. */
@@ -280,12 +247,14 @@ export class Queries {
     if (times.length === 0) return // if the range is shorter than a step, an instant query provides the only point
     const begun = performance.now()
     const version = result.nextVersion()
+    const isWholeRange = from <= spanStart(this.span, to)
     try {
       const responses = await Promise.all(runsOf(times, result.step).map(run =>
         this.server.answer('query_range', { query: pane.query, start: String(run[0]), end: String(run.at(-1)), step: String(result.step) }, signal, true)))
-      pane.warnings = responses.flatMap(r => [...r.warnings ?? [], ...r.infos ?? []])
+      const warnings = responses.flatMap(r => [...r.warnings ?? [], ...r.infos ?? []])
+      pane.warnings = [...new Set([...isWholeRange ? [] : pane.warnings, ...warnings])]
       result.putMatrix(times, { result: responses.flatMap(r => (r.data as Matrix).result) }, version)
-      pane.took = tookSince(begun)
+      pane.took ??= tookSince(begun)
     } catch (e) {
       this.session.judge(e)
       throw e
@@ -310,28 +279,6 @@ export class Queries {
     }
   }
 
-  /** Returns the repairs of a live or polled query. Their failures are warnings, because the next live step clears errors. */
-  private repairsOf(pane: Pane, signal: AbortSignal): Repairs {
-    const { span } = this
-    const { result } = pane
-    return new Repairs({
-      start: () => spanStart(span, Number.isFinite(result.newest) ? result.newest : serverNow()),
-      load: async (from, to) => {
-        await this.load(pane, from, to, signal)
-        pane.liveWarnings = [...new Set([...pane.liveWarnings, ...pane.warnings])] // the next request replaces pane.warnings
-      },
-      settled: () => {
-        if (pane.error === '') this.came(pane)
-      },
-    }, signal)
-  }
-
-  /** Schedules a reload of steps that late samples may have changed. */
-  private invalidate(pane: Pane, from: number, to: number): void {
-    pane.extremes?.invalidate(from)
-    pane.repairs?.invalidate(from, to)
-  }
-
   /**
    * Runs instant queries at the end of the time range: once if it is fixed, and otherwise periodically. They provide the
    * last value if steps are long or the range is fixed, and the warnings that live queries do not report.
@@ -340,6 +287,7 @@ export class Queries {
     const { result } = pane
     const { range, end } = this.span
     const coarse = end !== null || result.step > maxFreshStep
+    if (!coarse) await sleep(1000 * minWarningsInterval, signal) // the history has the current warnings
     for (let round = 0; !signal.aborted; round++) {
       const begun = performance.now()
       const now = Math.floor(serverNow()) - 1
@@ -364,12 +312,11 @@ export class Queries {
 
   /** Evaluates a live query at the current time while it has no series, so that a new metric appears before the next step. */
   private async watchEmpty({ query, result }: Pane, signal: AbortSignal): Promise<void> {
-    const { range } = this.span
     for (const pause of emptyPauses) {
       await sleep(1000 * pause, signal)
       if (signal.aborted || result.series.size > 0) return
       const at = Math.floor(serverNow())
-      if (result.backfills(range) || this.isStep(at)) continue
+      if (this.isStep(at)) continue
       const response = await this.server.answer('query', { query, time: String(at) }, signal, true).catch(() => null)
       if (!response) return // the live query reports errors
       const values = valuesOf(response.data as Instant, result)
@@ -418,29 +365,8 @@ export class Queries {
     }
   }
 
-  /** Asks again and again for a live query that the server does not follow. */
-  private async poll(pane: Pane, signal: AbortSignal): Promise<void> {
-    const { span } = this
-    const { result } = pane
-    const wholeRange = dependsOnRange(pane.query)
-    const { localDays } = this.options
-    result.begun = spanStart(span, serverNow())
-    let reloaded = serverNow()
-    while (!signal.aborted) {
-      const now = serverNow() - 1 // a step is closed a little after its time
-      if (!document.hidden) await this.fetch(pane, Math.max(spanStart(span, now), wholeRange ? 0 : result.newest + 1), now, signal)
-      if (!wholeRange && pane.error === '' && now - reloaded >= pollReloadInterval) {
-        reloaded = now
-        this.invalidate(pane, 0, result.newest)
-      }
-      await sleep(1000 * Math.max(leastWait, localDays && !wholeRange ? maxFreshStep : result.step), signal)
-    }
-  }
-
   /** Lays out what there is, at most once a frame of the browser, and never for a hidden page. */
   private draw(): void {
-    clearTimeout(this.pause)
-    this.pause = 0
     if (this.drawing) return
     this.drawing = requestAnimationFrame(() => {
       this.drawing = 0
@@ -452,23 +378,22 @@ export class Queries {
   private layOut(): void {
     const asked = this.panes.filter(p => p.query.trim() !== '')
     const ready = asked.filter(p => p.ready)
-    const { range, end } = this.span
+    const { end } = this.span
     const waits = asked.some(p => !p.ready && p.error === '')
-    const stale = Boolean(this.options.until) && this.isOffline()
-    this.old = stale || ready.length === 0 && waits || end === null && !['live', 'catching up'].includes(this.session.live.state.is)
+    const stale = Boolean(this.options.until) && this.session.live.unreachable
+    this.old = stale || ready.length === 0 && waits || end === null && this.session.live.interrupted
     if (ready.length === 0) {
       if (!waits && !stale) this.frame = nothing
       return
     }
-    // A backfill begins with what is oldest: the window is that of now from the start.
-    const to = end ?? Math.max(...ready.map(p => Math.max(p.result.newest, p.result.latest ?? 0, Math.min(p.result.begun + range, serverNow()))))
+    const to = end ?? Math.max(...ready.map(p => Math.max(p.result.newest, p.result.latest ?? 0, p.feed?.opened ?? 0)))
     const start = spanStart(this.span, to)
     if (end === null) for (const p of ready) p.result.trim(start)
     this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step, this.options.localDays)
     if (this.options.instant) this.frame.rows = this.frame.rows.filter(r => !r.ended)
     this.frame.rows = limit(this.frame.rows, this.maxLines, 'highest', r => this.pinned(r.labels)).top
-    if (!this.backfills()) this.panes.forEach((p, i) => p.lastSamples?.apply(this.frame.rows.filter(r => r.query === i)))
-    if (end !== null || this.session.live.state.is === 'live') for (const p of ready) this.explain(p)
+    this.panes.forEach((p, i) => p.lastSamples?.apply(this.frame.rows.filter(r => r.query === i)))
+    if (end !== null || !this.session.live.interrupted) for (const p of ready) this.explain(p)
   }
 
   /** Finds out why a query gives nothing. */

@@ -60,8 +60,7 @@ function QueryStats({ pane, live, end }: { pane: Pane | undefined, live: boolean
   if (!pane || pane.query.trim() === '' || pane.error !== '') return null
   const since = Math.floor((Date.now() - pane.asked) / 1000)
   if (running && live && connection.unreachable) return <span class="warning">Waiting for the server, which is unreachable.</span>
-  const progress = live && connection.state.is === 'connecting' ? 'Connecting to the server…' : `Running for ${since} s`
-  if (running) return since < 1 ? null : <>{progress} <button class="quiet" onClick={() => end(pane)}>Cancel</button></>
+  if (running) return since < 1 ? null : <>Running for {since} s <button class="quiet" onClick={() => end(pane)}>Cancel</button></>
   return <>{plural(pane.result.total(), 'series', 'series')}{pane.took !== null && ` · ${Math.ceil(pane.took)} ms`}</>
 }
 

@@ -65,8 +65,8 @@ export class Server {
   }
 
   /** Tells who is signed in. */
-  async who(): Promise<Who> {
-    return await this.ask('session') as Who
+  async who(signal?: AbortSignal): Promise<Who> {
+    return await this.ask('session', {}, signal) as Who
   }
 
   /** Exchanges credentials for the cookie. */
@@ -131,9 +131,8 @@ export class Server {
       if (init.signal?.aborted) throw e
       throw new ServerError(res.status, '', `Unexpected response from the server or a proxy (HTTP ${res.status}).`)
     }
-    // The Date header is rounded down to a second, and the server updates it once per second.
     // A proxy's error page, rejected above, has the time of another clock.
-    clock.observe(Date.parse(res.headers.get('Date') ?? '') / 1000, (Date.now() - sent) / 1000 + 3)
+    clock.observeResponse(res, sent)
     if (!res.ok || answer.status !== 'success') throw new ServerError(res.status, answer.errorType ?? '', answer.error ?? `Request failed (HTTP ${res.status}).`)
     return answer
   }

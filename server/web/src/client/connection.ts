@@ -1,13 +1,14 @@
-import { Lag } from './lag'
+import { isOverdue, Lag } from './lag'
 import type { Labels, Sample, Series, Steps } from './steps'
 import type { Clock } from './time'
+import { sleep } from './wait'
 
-/** The state of a connection. It stays denied until retry or subscribe is called. */
+/** The state of a connection. It is polling while only plain HTTP works. It stays denied until retry, hold or subscribe is called. */
 export type State =
-  | { is: 'idle' | 'connecting' | 'catching up' | 'live' | 'denied' }
+  | { is: 'idle' | 'connecting' | 'catching up' | 'live' | 'polling' | 'denied' }
   | { is: 'reconnecting', at: number } // milliseconds of Date.now
 
-/** The reason why there is no connection. */
+/** The reason why neither the socket nor plain HTTP works. */
 export interface Diagnosis {
   cause: 'outage' | 'unauthorized' | 'forbidden' | 'origin-not-allowed'
   message?: string
@@ -27,13 +28,13 @@ type Frame =
 export interface Subscription {
   query: string
   result: Steps
-  /** Returns the current length of the time range in seconds. */
-  range: () => number
+  /** Returns the time after which the steps continue. Without it, they start at the next step. */
+  resume?: () => number
   on: {
     /** The server has accepted the subscription, for the first time, after a reconnect or after a rejection. */
     started?: () => void
-    /** The server has accepted the subscription for the first time on this socket, so an outage has ended. */
-    connected?: () => void
+    /** The socket was lost, or the server has rejected the subscription. */
+    interrupted?: () => void
     /** The subscription has fallen behind the server's clock, or has caught up. */
     catchingUp?: (behind: boolean) => void
     data: (annotations: string[], t: number) => void
@@ -52,8 +53,8 @@ export interface Host {
   retriesDenied: boolean
   /** Returns a new socket from openSocket. */
   open: () => Promise<WebSocket>
-  /** Finds out why the server has rejected a socket, which a browser does not reveal. A failure means an outage. */
-  diagnose: () => Promise<Diagnosis>
+  /** Checks whether plain HTTP requests work, and returns null if they do. A failure means an outage. */
+  diagnose: () => Promise<Diagnosis | null>
   /** Is called when the state or the diagnosis has changed. */
   changed: () => void
 }
@@ -61,14 +62,11 @@ export interface Host {
 /** The progress of a subscription, which outlives a socket. */
 interface Entry {
   sub: Subscription
-  resume: number | undefined // time of the newest step
   seen: number | undefined // of the newest correction
   series: Map<number, Series> // by their numbers on the current socket
-  resumed: boolean // the latest request had a resume position
   behind: boolean // its newest step is not current
   lag: Lag
   failed: { from: number, to: number } | null // steps that the server will not evaluate again; see reportFailedSteps
-  link: Link | null // of the latest ack
   accepted: number | null // time of the ack in milliseconds of Date.now, until the subscription is rejected
   rejections: number // since it last ran for minStableTime
   timer: number // of the next attempt after a rejection
@@ -78,24 +76,20 @@ interface Entry {
 interface Link {
   socket: WebSocket | null // null until the host has opened it
   opened: boolean
+  established: boolean // a frame has arrived; a proxy can complete the handshake and then hold back all frames
   received: number // time of the latest frame, in milliseconds of Date.now
   watchdog: number
 }
 
+export const diagnosisTimeout = 10_000 // ms
 const maxSilence = 15_000 // ms; the server sends a heartbeat every 5 s
+const maxHistoryWait = 3000 // ms; see awaitHistories
 const maxBackoff = 30_000 // ms
 const minStableTime = 30_000 // ms for which a subscription must run to reset its backoff
 const maxHeartbeatAge = 60 // seconds that a heartbeat can wait behind other frames
 const closePolicyViolation = 1008
 
 const backoff = (failures: number): number => Math.min(maxBackoff, 500 * 2 ** failures) * (0.5 + Math.random())
-
-/**
- * Reports whether a query uses start(), end(), step() or range(). A live query evaluates each step separately, so its
- * results would differ from those of a range query.
- */
-export const dependsOnRange = (query: string): boolean =>
-  /\b(start|end|step|range)\s*\(/i.test(query.replace(/"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|`[^`]*`|#.*/g, ''))
 
 /** Returns the unpadded base64url of a text in UTF-8. */
 function base64url(text: string): string {
@@ -113,51 +107,80 @@ export function openSocket(base: URL, team: string, token = ''): WebSocket {
   return new WebSocket(url, protocols)
 }
 
-/** Runs live queries over one WebSocket, and resumes them after a reconnect. */
+/** Runs subscriptions over one WebSocket, and resumes them after a reconnect. Without a socket, it finds out whether plain HTTP works. */
 export class Connection {
   state: State = { is: 'idle' }
-  diagnosis: Diagnosis | null = null // of the latest failure, until a socket opens
+  diagnosis: Diagnosis | null = null // of the latest failure, until the socket or plain HTTP works
   private link: Link | null = null
   private readonly entries = new Map<string, Entry>() // by ID
-  private readonly holders = new Set<object>() // see hold
+  private readonly holders = new Set<{ recovered: () => void }>() // see hold
+  private readonly histories = new Set<Promise<void>>() // in flight
   private nextID = 0
   private failures = 0
-  private synchronized = false // a heartbeat has corrected the clock
-  private epoch = 0 // increases whenever a pending diagnosis becomes obsolete
-  private timer = 0 // of the next attempt, or 0
+  private socketFailed = false // since the last frame
+  private polling = false // the socket has failed, and plain HTTP works
+  private verification: Promise<void> | null = null // in flight; it is obsolete once it has been replaced
+  private nextAttempt: { timer: number, at: number } | null = null
 
   constructor(private readonly host: Host) {}
 
-  /** Whether the connection was lost for a reason other than denied access, and no later attempt has succeeded. */
+  /** Whether no data can arrive, because of an outage or denied access. */
+  get interrupted(): boolean {
+    return this.diagnosis !== null
+  }
+
+  /** Whether no data can arrive, for a reason other than denied access. */
   get unreachable(): boolean {
     return this.diagnosis?.cause === 'outage'
   }
 
-  /** Starts a live query, and returns a function that ends it. */
+  /** Starts a subscription, and returns a function that ends it. */
   subscribe(sub: Subscription): () => void {
     const id = String(this.nextID++)
     const entry: Entry = {
-      sub, resume: undefined, seen: undefined, series: new Map(), resumed: false, behind: true, lag: new Lag(sub.result.step),
-      failed: null, link: null, accepted: null, rejections: 0, timer: 0,
+      sub, seen: undefined, series: new Map(), behind: false, lag: new Lag(sub.result.step), failed: null, accepted: null, rejections: 0, timer: 0,
     }
     this.entries.set(id, entry)
     this.request(id, entry)
-    this.updateProgress()
     this.ensureConnecting()
     return () => {
       clearTimeout(entry.timer)
       if (!this.entries.delete(id)) return // it has already ended
       this.send({ op: 'unsubscribe', id })
-      this.updateProgress()
+      this.updateState()
     }
   }
 
-  /** Keeps the connection open without a subscription, so that a polled view also has a live status. It returns a function that ends this. */
-  hold(): () => void {
-    const holder = {}
+  /** Keeps the connection open, and calls recovered whenever an interruption ends. It returns a function that ends this. */
+  hold(recovered: () => void): () => void {
+    const holder = { recovered }
     this.holders.add(holder)
     this.ensureConnecting()
     return () => void this.holders.delete(holder)
+  }
+
+  /**
+   * Waits for the history of a query, and then briefly for the others that are in flight. Starting a subscription is
+   * expensive for the server, and would delay their first paint.
+   */
+  async awaitHistories(own: Promise<void>, signal: AbortSignal): Promise<void> {
+    this.histories.add(own)
+    await own
+    this.histories.delete(own)
+
+    if (this.histories.size > 0) await Promise.race([Promise.all(this.histories), sleep(maxHistoryWait, signal)])
+  }
+
+  /** Updates the diagnosis after a request has failed. It does nothing while the socket works, and concurrent calls share one check. */
+  verify(): Promise<void> {
+    if (this.link?.established) return Promise.resolve()
+    if (this.verification) return this.verification
+
+    const verification: Promise<void> = this.host.diagnose().catch((): Diagnosis => ({ cause: 'outage' })).then(diagnosis => {
+      if (this.verification === verification) this.applyDiagnosis(diagnosis)
+    })
+    this.verification = verification
+    return verification
   }
 
   /** Connects immediately instead of after the backoff, for example because there are new credentials. */
@@ -173,37 +196,68 @@ export class Connection {
     if (this.isUsed()) return
     this.cancelRetry()
     this.closeLink()
-    this.resetDiagnosis(null)
     this.failures = 0
-    this.setState({ is: 'idle' })
+    this.socketFailed = false
+    this.setDiagnosis(null)
   }
 
   private isUsed(): boolean {
     return this.entries.size + this.holders.size > 0
   }
 
-  private setState(state: State): void {
+  private currentState(): State {
+    if (this.link?.established) return { is: [...this.entries.values()].some(entry => entry.behind) ? 'catching up' : 'live' }
+    if (this.polling) return { is: 'polling' }
+    if (this.nextAttempt && this.diagnosis) return { is: 'reconnecting', at: this.nextAttempt.at }
+    if (this.link || this.nextAttempt) return { is: 'connecting' }
+    return { is: this.diagnosis ? 'denied' : 'idle' }
+  }
+
+  private updateState(): void {
+    const state = this.currentState()
+    if (state.is === this.state.is) return
     this.state = state
     this.host.changed()
   }
 
-  private resetDiagnosis(diagnosis: Diagnosis | null): void {
+  private setDiagnosis(diagnosis: Diagnosis | null): void {
+    const hasRecovered = this.interrupted && !diagnosis
     this.diagnosis = diagnosis
-    this.epoch++
+    this.verification = null
+    this.polling = this.socketFailed && !diagnosis
+    this.state = this.currentState()
+
+    if (hasRecovered) for (const holder of this.holders) holder.recovered()
+    this.host.changed()
+  }
+
+  /** Records the result of a check, and adapts the attempts to open a socket. */
+  private applyDiagnosis(diagnosis: Diagnosis | null): void {
+    const isDenied = diagnosis !== null && diagnosis.cause !== 'outage'
+    const startsOrEndsOutage = (diagnosis !== null) !== this.interrupted
+    if (isDenied && !this.host.retriesDenied) {
+      this.cancelRetry()
+      this.closeLink()
+    } else if (startsOrEndsOutage) {
+      // The backoff is at its maximum after a while of polling or of an outage, which would delay the recovery.
+      this.failures = 0
+      if (!this.link) this.scheduleRetry()
+    }
+    this.setDiagnosis(diagnosis)
   }
 
   private ensureConnecting(): void {
-    if (!this.link && this.timer === 0) this.connect()
+    if (!this.link && !this.nextAttempt) this.connect()
   }
 
   private connect(): void {
-    const link: Link = { socket: null, opened: false, received: Date.now(), watchdog: 0 }
+    const link: Link = { socket: null, opened: false, established: false, received: Date.now(), watchdog: 0 }
     link.watchdog = setInterval(() => {
-      if (Date.now() - link.received > maxSilence) this.lose(link, false)
+      if (Date.now() - link.received > maxSilence) this.lose(link)
     }, 1000)
     this.link = link
-    this.setState({ is: 'connecting' })
-    this.host.open().then(socket => this.attach(link, socket), () => this.lose(link, true))
+    this.updateState()
+    this.host.open().then(socket => this.attach(link, socket), () => this.lose(link))
   }
 
   private attach(link: Link, socket: WebSocket): void {
@@ -214,15 +268,20 @@ export class Connection {
     link.socket = socket
     socket.onopen = () => {
       link.opened = true
-      this.resetDiagnosis(null)
       for (const [id, entry] of this.entries) this.request(id, entry)
-      this.updateProgress()
     }
     socket.onmessage = e => {
       link.received = Date.now()
+      if (!link.established) this.establish(link)
       this.handle(JSON.parse(String(e.data)) as Frame)
     }
-    socket.onclose = e => this.lose(link, !link.opened || e.code === closePolicyViolation)
+    socket.onclose = e => this.lose(link, e.code === closePolicyViolation)
+  }
+
+  private establish(link: Link): void {
+    link.established = true
+    this.socketFailed = false
+    this.setDiagnosis(null)
   }
 
   private closeLink(): void {
@@ -236,35 +295,34 @@ export class Connection {
     socket.close()
   }
 
-  /** Discards a link and schedules the next attempt. rejected is set if the cause may be denied access. */
-  private lose(link: Link, rejected: boolean): void {
+  /** Discards a link and schedules the next attempt. revoked is set if the server has closed it to deny access. */
+  private lose(link: Link, revoked = false): void {
     if (this.link !== link) return
     this.closeLink()
+    this.socketFailed = true
+    this.scheduleRetry()
+    for (const entry of this.entries.values()) this.interrupt(entry)
+
+    if (link.established && !revoked) {
+      this.setDiagnosis({ cause: 'outage' })
+      return
+    }
+    // A browser does not reveal why a handshake has failed.
+    void this.verify()
+    this.updateState()
+  }
+
+  private scheduleRetry(): void {
+    this.cancelRetry()
     const wait = backoff(this.failures++)
-    this.timer = setTimeout(this.retry, wait)
+    this.nextAttempt = { timer: setTimeout(this.retry, wait), at: Date.now() + wait }
     addEventListener('online', this.retry)
-    if (rejected) void this.diagnose()
-    else this.resetDiagnosis({ cause: 'outage' })
-    this.setState({ is: 'reconnecting', at: Date.now() + wait })
   }
 
   private cancelRetry(): void {
-    clearTimeout(this.timer)
-    this.timer = 0
+    clearTimeout(this.nextAttempt?.timer)
+    this.nextAttempt = null
     removeEventListener('online', this.retry)
-  }
-
-  private async diagnose(): Promise<void> {
-    const { epoch } = this
-    const diagnosis = await this.host.diagnose().catch((): Diagnosis => ({ cause: 'outage' }))
-    if (epoch !== this.epoch) return
-    this.diagnosis = diagnosis
-    if (this.unreachable || this.host.retriesDenied || this.link) {
-      this.host.changed()
-      return
-    }
-    this.cancelRetry()
-    this.setState({ is: 'denied' })
   }
 
   /** Does nothing without an open socket. The next one sends all subscriptions again. */
@@ -273,27 +331,26 @@ export class Connection {
   }
 
   private request(id: string, entry: Entry): void {
-    const { query, result, range } = entry.sub
+    if (!this.link?.opened) return
     clearTimeout(entry.timer)
     entry.series.clear()
-    this.setBehind(entry, true)
-    // After a long break, such as a suspended laptop, resuming would replay steps that precede the time range.
-    if (entry.resume !== undefined && entry.resume < this.host.clock.now() - range() - result.step) entry.resume = undefined
-    entry.resumed = entry.resume !== undefined
-    const position = entry.resumed ? { resume: entry.resume, seen: entry.seen } : {}
-    this.send({ op: 'subscribe', id, query, step: result.step, backfill: range(), ...position })
+
+    const { query, result: { step } } = entry.sub
+    const resume = entry.sub.resume?.()
+    this.send({ op: 'subscribe', id, query, step, ...resume !== undefined && { resume, seen: entry.seen } })
+    this.setBehind(entry, resume !== undefined && isOverdue(resume, step, this.host.clock.now()))
+  }
+
+  private interrupt(entry: Entry): void {
+    entry.sub.on.interrupted?.()
+    this.setBehind(entry, false)
   }
 
   private setBehind(entry: Entry, behind: boolean): void {
     if (entry.behind === behind) return
     entry.behind = behind
     entry.sub.on.catchingUp?.(behind)
-  }
-
-  private updateProgress(): void {
-    if (!this.link?.opened) return
-    const is = [...this.entries.values()].some(entry => entry.behind) ? 'catching up' : 'live'
-    if (this.state.is !== is) this.setState({ is })
+    this.updateState()
   }
 
   private handle(f: Frame): void {
@@ -311,7 +368,7 @@ export class Connection {
     const { result, on } = entry.sub
     switch (f.type) {
       case 'ack':
-        this.handleAck(entry, f)
+        this.handleAck(entry)
         break
       case 'series':
         for (const [n, labels] of f.series) entry.series.set(n, result.intern(labels))
@@ -320,7 +377,6 @@ export class Connection {
         this.handleData(entry, f)
         break
       case 'dropped':
-        result.begun = Math.min(result.begun, f.from)
         if (entry.failed && f.from <= entry.failed.from && entry.failed.to <= f.to) entry.failed = null
         on.missing(f.from, f.to)
         break
@@ -330,23 +386,15 @@ export class Connection {
     }
   }
 
-  private handleAck(entry: Entry, { t }: Frame & { type: 'ack' }): void {
-    const { result, on } = entry.sub
-    if (entry.resume === undefined) {
-      entry.resume = t
-      result.begun = t
-    }
+  private handleAck(entry: Entry): void {
     entry.accepted = Date.now()
-    if (entry.link !== this.link) on.connected?.()
-    entry.link = this.link
-    on.started?.()
+    entry.sub.on.started?.()
     this.reportFailedSteps(entry)
   }
 
   private handleHeartbeat({ now, known, changed = {} }: Frame & { type: 'heartbeat' }): void {
     this.failures = 0
     this.host.clock.observe(now, maxHeartbeatAge)
-    this.synchronized = true
     for (const [id, entry] of this.entries) {
       const newest = known?.[id]
       if (newest !== undefined) {
@@ -356,7 +404,6 @@ export class Connection {
       const range = changed[id]
       if (range) entry.sub.on.changed(...range)
     }
-    this.updateProgress()
   }
 
   private handleData(entry: Entry, { t, rev, v, warnings = [], infos = [] }: Frame & { type: 'data' }): void {
@@ -367,23 +414,10 @@ export class Connection {
       if (series) values.push([series, value])
     }
     result.put(t, values)
-    entry.resume = Math.max(entry.resume ?? t, t)
     if (rev !== undefined) entry.seen = Math.max(entry.seen ?? 0, t + rev / 1000)
-    if (entry.behind && this.isCurrent(entry, t)) {
-      this.setBehind(entry, false)
-      this.updateProgress()
-    }
+    if (!isOverdue(t, result.step, this.host.clock.now())) this.setBehind(entry, false)
     on.data([...warnings, ...infos], t)
     this.reportFailedSteps(entry)
-  }
-
-  /** Reports whether a step is certainly current, so that the status does not have to wait for the next heartbeat. */
-  private isCurrent(entry: Entry, t: number): boolean {
-    const { result, range } = entry.sub
-    if (!this.synchronized && entry.resumed) return false
-    // Until the first heartbeat, the end of the backfill is the only reading of the server's clock.
-    const now = this.synchronized ? this.host.clock.now() : result.begun + range()
-    return t > now - 2 * result.step - 1
   }
 
   /**
@@ -402,13 +436,11 @@ export class Connection {
       if (entry.accepted !== null && Date.now() - entry.accepted >= minStableTime) entry.rejections = 0
       entry.accepted = null
       entry.rejections++
-      entry.timer = setTimeout(() => {
-        this.request(id, entry)
-        this.updateProgress()
-      }, backoff(entry.rejections))
+      entry.timer = setTimeout(() => this.request(id, entry), backoff(entry.rejections))
+      this.interrupt(entry)
     } else if (ended) {
       this.entries.delete(id)
-      this.updateProgress()
+      this.updateState()
     } else if (t !== undefined && !temporary && errorType !== 'timeout') { // the server retries a step after these two errors
       entry.failed = { from: Math.min(t, entry.failed?.from ?? t), to: Math.max(t, entry.failed?.to ?? t) }
     }

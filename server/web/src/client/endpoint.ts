@@ -1,13 +1,12 @@
-import { openSocket, type Diagnosis } from './connection'
-
-const diagnosisTimeout = 10_000 // ms
+import { diagnosisTimeout, openSocket, type Diagnosis } from './connection'
+import type { Clock } from './time'
 
 /** A response of the Prometheus HTTP API. */
-interface Envelope { status?: string, data?: unknown, error?: string, warnings?: string[], infos?: string[] }
+interface Envelope { status?: string, data?: unknown, errorType?: string, error?: string, warnings?: string[], infos?: string[] }
 
-/** A request that failed. */
+/** A request that failed. type is the errorType of the response. */
 export class RequestError extends Error implements Diagnosis {
-  constructor(override readonly cause: Diagnosis['cause'], message: string) {
+  constructor(override readonly cause: Diagnosis['cause'], message: string, readonly type = 'unavailable') {
     super(message)
   }
 }
@@ -21,8 +20,8 @@ const envelopeOf = async (response: Response): Promise<Envelope> => await respon
 export class Endpoint {
   private readonly base: URL
 
-  /** url can be relative to the page. */
-  constructor(url: string | URL, private readonly token: string | (() => string | Promise<string>), private readonly team: string) {
+  /** url can be relative to the page. Responses correct the clock. */
+  constructor(url: string | URL, private readonly token: string | (() => string | Promise<string>), private readonly team: string, private readonly clock: Clock) {
     this.base = new URL(url, location.href)
     this.base.pathname = this.base.pathname.replace(/\/*$/, '/')
   }
@@ -37,19 +36,23 @@ export class Endpoint {
     const headers = new Headers()
     if (token !== '') headers.set('Authorization', `Bearer ${token}`)
     if (this.team !== '') headers.set('X-Strandline-Team', encodeURIComponent(this.team))
+    const sent = Date.now()
     const response = await this.fetch(path, { method: 'POST', headers, body: new URLSearchParams(params), signal })
     if (!response) {
       if (!signal.aborted) await this.checkOrigin() // a browser reports a CORS error like a network error
       throw this.unreachable()
     }
     const envelope = await envelopeOf(response)
-    if (envelope.status === 'success') return envelope
+    if (envelope.status === 'success') {
+      this.clock.observeResponse(response, sent)
+      return envelope
+    }
     const cause = response.status === 401 ? 'unauthorized' : response.status === 403 ? 'forbidden' : 'outage'
-    throw new RequestError(cause, envelope.error ?? `unexpected response from ${this.base.href} (HTTP ${response.status})`)
+    throw new RequestError(cause, envelope.error ?? `unexpected response from ${this.base.href} (HTTP ${response.status})`, envelope.errorType)
   }
 
-  /** Finds out why a WebSocket was rejected. A query requires the same credentials, and its response can be read. */
-  async diagnose(): Promise<Diagnosis> {
+  /** Returns the reason why queries fail, or null if they succeed. They require the same credentials as the WebSocket. */
+  async diagnose(): Promise<Diagnosis | null> {
     try {
       await this.checkOrigin()
       await this.query('query', { query: '1' }, AbortSignal.timeout(diagnosisTimeout))
@@ -57,7 +60,7 @@ export class Endpoint {
       if (e instanceof RequestError) return e
       throw e
     }
-    return { cause: 'outage', message: 'the WebSocket connection failed, but queries succeed; if this persists, check live-max-connections and that proxies forward WebSockets and the Host header' }
+    return null
   }
 
   /** Fails if the server is unreachable or does not allow the origin of this page. Every origin can read this response. */

@@ -2,7 +2,7 @@ import { vi } from 'vitest'
 import { multiples } from './time'
 
 /** A subscribe or unsubscribe message. */
-export interface Message { op: string, id: string, query: string, step: number, backfill: number, resume?: number, seen?: number }
+export interface Message { op: string, id: string, query: string, step: number, resume?: number, seen?: number }
 
 /** The server's side of a WebSocket. */
 export class FakeSocket {
@@ -35,7 +35,10 @@ export class FakeServer {
   up = true
   allowsOrigin = true
   acceptsSockets = true
+  holdsHandshakes = false // a socket neither opens nor fails
+  skew = 0 // seconds that the browser's clock is ahead
   status = 200 // of queries
+  rangeFailure: (from: number, to: number) => string | null = () => null // the errorType of a range query
   latency = (): number => 10 // ms between the evaluation of a query and its response
   /** Returns the values at a time, by the label pod. */
   valuesAt: (t: number) => Record<string, number> = () => ({})
@@ -61,6 +64,7 @@ export class FakeServer {
     const socket = new FakeSocket(url, protocols)
     this.sockets.push(socket)
     setTimeout(() => {
+      if (this.holdsHandshakes) return
       if (this.up && this.allowsOrigin && this.acceptsSockets && ![401, 403].includes(this.status)) socket.onopen?.()
       else socket.close()
     }, 1)
@@ -73,7 +77,8 @@ export class FakeServer {
     const response = this.respond(url.pathname, params)
     await new Promise(resolve => setTimeout(resolve, this.latency()))
     if (!response) throw new TypeError('Failed to fetch')
-    return { status: response.status, json: () => Promise.resolve(response.body) }
+    const headers = new Headers({ Date: new Date(Date.now() - 1000 * this.skew).toUTCString() })
+    return { status: response.status, headers, json: () => Promise.resolve(response.body) }
   }
 
   /** Returns null for a network or CORS error. */
@@ -82,6 +87,8 @@ export class FakeServer {
     if (path.endsWith('/live/origin')) return this.allowsOrigin ? { status: 204, body: null } : { status: 403, body: { error: 'add the origin' } }
     if (!this.allowsOrigin) return null
     if (this.status !== 200) return { status: this.status, body: { status: 'error', error: `error ${this.status}` } }
+    const errorType = params.has('start') ? this.rangeFailure(Number(params.get('start')), Number(params.get('end'))) : null
+    if (errorType !== null) return { status: 422, body: { status: 'error', errorType, error: `${errorType} error` } }
     const data = path.endsWith('/query_range') ? this.matrix(params) : {}
     return { status: 200, body: { status: 'success', data } }
   }

@@ -1,11 +1,11 @@
 // The public API of the browser client. All exported names are permanent. The type declarations are generated from
 // this file only, so the exported types must not refer to other files.
 
-import { Connection, dependsOnRange, type Diagnosis } from './connection'
+import { Connection, type Diagnosis } from './connection'
 import { Endpoint, messageOf, RequestError } from './endpoint'
-import { Repairs } from './repairs'
+import { Feed, type QueryError } from './feed'
 import { Steps, type Labels, type Matrix } from './steps'
-import { Clock, maxSteps, millis, multiples, roundStep, seconds } from './time'
+import { Clock, floorStep, maxSteps, millis, multiples, roundStep, seconds } from './time'
 
 /** The server to connect to. */
 export interface ClientOptions {
@@ -28,8 +28,8 @@ export interface SubscribeOptions {
 /**
  * The status of a subscription.
  *
- * - `loading`: The client is connecting or loading the history, or the newest step is overdue.
- * - `live`: New steps arrive as the server evaluates them.
+ * - `loading`: The client is loading the history, or the newest step is overdue.
+ * - `live`: New steps arrive, over the WebSocket or by polling.
  * - `reconnecting`: The server is unreachable or unavailable.
  * - `unauthorized`: The token is missing, invalid or expired.
  * - `forbidden`: The credentials lack the `read` role or the team.
@@ -52,6 +52,8 @@ export interface Snapshot {
   status: Status
   /** The reason for a status other than `loading` and `live`. */
   error: string | null
+  /** Whether new steps are polled every few seconds instead of pushed, for example because a proxy blocks the WebSocket. It is always set. */
+  polling?: boolean
   /** PromQL warnings, and notices about steps that are missing or may be outdated. */
   warnings: string[]
   /** Unix timestamps in seconds, oldest first and one step apart. */
@@ -74,13 +76,13 @@ const batchDelay = 50 // ms during which changes are merged into one snapshot
 const closeDelay = 1000 // ms for which an unused connection stays open, because a page often replaces its subscriptions
 
 /** Returns a client for a server. It has no effects until the first subscription. */
-export function createClient({ url, token = '', team = '' }: ClientOptions): Client {
+export function createClient({ url, token, team }: ClientOptions): Client {
   const queries = new Set<LiveQuery>()
   let shared: Shared | undefined
   return {
     subscribe(query, options, listener) {
       const { window, step } = parseOptions(options)
-      shared ??= share(new Endpoint(url, token, team), () => queries.forEach(q => q.schedule()))
+      shared ??= share({ url, token, team }, () => queries.forEach(q => q.schedule()))
       const { connection } = shared
       const live = new LiveQuery(shared, query, window, step, listener)
       queries.add(live)
@@ -96,8 +98,9 @@ export function createClient({ url, token = '', team = '' }: ClientOptions): Cli
 /** The parts of a client that all of its subscriptions use. */
 interface Shared { endpoint: Endpoint, connection: Connection, clock: Clock }
 
-function share(endpoint: Endpoint, changed: () => void): Shared {
+function share({ url, token = '', team = '' }: ClientOptions, changed: () => void): Shared {
   const clock = new Clock()
+  const endpoint = new Endpoint(url, token, team, clock)
   // Denied access is retried, because the token and the server's configuration can change.
   const connection = new Connection({ clock, retriesDenied: true, open: () => endpoint.open(), diagnose: () => endpoint.diagnose(), changed })
   return { endpoint, connection, clock }
@@ -126,69 +129,39 @@ function nameOf({ __name__: metric = '', ...labels }: Labels): string {
   return metric !== '' && parts.length === 0 ? metric : `${metric}{${parts.join(', ')}}`
 }
 
+const describe = (e: unknown): QueryError => ({ type: e instanceof RequestError ? e.type : 'internal', message: messageOf(e) })
+
 /** Turns the events of one subscription into snapshots. */
 class LiveQuery {
   private readonly steps: Steps
-  private readonly repairs: Repairs
+  private readonly feed: Feed
   private readonly abort = new AbortController()
   private readonly annotations = new Map<string, number>() // with the time of the newest step to which each applies
-  private failure: Pick<Snapshot, 'status' | 'error'> | null = null // of the subscription or of its newest step
-  private ended = false // the server has ended the subscription permanently
-  private complete = false // a snapshot has had the status live
-  private behind = true // the newest step is not current
-  private stopped = false
   private dirty = false // steps have changed since the last snapshot
   private last: Snapshot | null = null
   private timer = 0
 
   constructor(private readonly shared: Shared, private readonly query: string, private readonly window: number, step: number, private readonly listener: (snapshot: Snapshot) => void) {
-    this.steps = new Steps(step, Infinity) // live-max-series is the limit
-    this.repairs = new Repairs({ start: () => this.start(), load: (from, to) => this.load(from, to), settled: () => this.schedule() }, this.abort.signal)
-    if (dependsOnRange(query)) this.fail('error', 'a live query cannot use start(), end(), step() or range(), because each step is evaluated separately', true)
-    else this.subscribe()
+    this.steps = new Steps(step, Infinity) // the server limits the size of a result
+    this.feed = new Feed(shared.connection, shared.clock, {
+      query,
+      result: this.steps,
+      start: end => end - window,
+      load: (from, to) => this.load(from, to),
+      describe,
+      on: { update: () => this.schedule(), pushed: (annotations, t) => this.stored(annotations, t) },
+    }, this.abort.signal)
     this.schedule()
   }
 
   stop(): void {
-    this.stopped = true
     this.abort.abort()
     clearTimeout(this.timer)
   }
 
   /** Delivers a snapshot soon, if anything has changed. */
   schedule(): void {
-    if (!this.stopped) this.timer ||= setTimeout(() => this.publish(), batchDelay)
-  }
-
-  private subscribe(): void {
-    const unsubscribe = this.shared.connection.subscribe({
-      query: this.query, result: this.steps, range: () => this.window, on: {
-        started: () => {
-          this.failure = null // if a step fails again, the server reports that again
-          this.schedule()
-        },
-        connected: () => this.repairs.retry(),
-        catchingUp: behind => {
-          this.behind = behind
-          this.schedule()
-        },
-        data: (annotations, t) => {
-          this.failure = null
-          this.stored(annotations, t)
-        },
-        error: (message, ended, type) => this.fail(type === 'unavailable' ? 'reconnecting' : 'error', message, ended),
-        missing: (from, to) => void this.repairs.fill(from, to),
-        changed: (from, to) => this.repairs.invalidate(from, to),
-      },
-    })
-    this.abort.signal.addEventListener('abort', unsubscribe)
-  }
-
-  private fail(status: Status, error: string, ended: boolean): void {
-    this.failure = { status, error }
-    this.ended = ended
-    if (ended) this.abort.abort()
-    this.schedule()
+    if (!this.abort.signal.aborted) this.timer ||= setTimeout(() => this.publish(), batchDelay)
   }
 
   private stored(annotations: string[], t: number): void {
@@ -205,52 +178,55 @@ class LiveQuery {
 
   private async load(from: number, to: number): Promise<void> {
     const { step } = this.steps
-    const times = multiples(Math.max(from, to - this.window), to, step)
+    const times = multiples(Math.max(from, floorStep(to, step) - this.window), to, step)
     if (times.length === 0) return
     const version = this.steps.nextVersion()
     const params = { query: this.query, start: String(times[0]), end: String(times.at(-1)), step: `${millis(step)}ms` }
     const { data, warnings = [], infos = [] } = await this.shared.endpoint.query('query_range', params, this.abort.signal)
-    this.steps.putMatrix(times, data as Matrix, version)
-    this.stored([...warnings, ...infos], to)
+
+    // The response may have revealed that the browser's clock is ahead.
+    const now = this.shared.clock.now()
+    this.steps.putMatrix(times.filter(t => t <= now), data as Matrix, version)
+    this.stored([...warnings, ...infos], Math.min(to, now))
   }
 
   private publish(): void {
     this.timer = 0
     const { status, error } = this.status()
     const previous = this.last
-    this.complete ||= status === 'live'
-    // A backfill starts with the oldest step, so its newest values would not be current.
-    const hasNewData = this.dirty && status !== 'loading'
+    const { polling, ready } = this.feed
+    const hasNewData = this.dirty && ready && status !== 'loading' // while loading, the last values are not current
     if (hasNewData) {
       this.dirty = false
       this.trim()
     }
     const warnings = this.warnings()
-    if (!hasNewData && previous?.status === status && previous.error === error && previous.warnings.join() === warnings.join()) return
+    const hasSameStatus = previous?.status === status && previous.error === error && previous.polling === polling
+    if (!hasNewData && hasSameStatus && previous.warnings.join() === warnings.join()) return
     const { times, series } = hasNewData ? this.layOut() : previous ?? { times: [], series: [] }
-    this.last = { status, error, warnings, times, series }
+    this.last = { status, error, polling, warnings, times, series }
     this.listener(this.last)
   }
 
   private status(): Pick<Snapshot, 'status' | 'error'> {
-    const { diagnosis, state } = this.shared.connection
-    if (this.failure && this.ended) return this.failure
-    const problem = diagnosis ?? this.deniedRepair()
+    const { error, ended, ready, behind } = this.feed
+    const problem = ended ? null : this.shared.connection.diagnosis ?? this.deniedRepair()
     if (problem) return { status: problem.cause === 'outage' ? 'reconnecting' : problem.cause, error: problem.message ?? 'the connection to the server was lost' }
-    if (this.failure) return this.failure
-    const connected = state.is === 'live' || state.is === 'catching up'
-    const hasHistory = Number.isFinite(this.steps.newest) && !this.steps.backfills(this.window) && (this.complete || !this.repairs.filling)
-    return { status: connected && hasHistory && !this.behind ? 'live' : 'loading', error: null }
+    if (error) return { status: error.type === 'unavailable' ? 'reconnecting' : 'error', error: error.message }
+    return { status: ready && !behind ? 'live' : 'loading', error: null }
   }
 
   /** Returns the error of a range query that was denied. The socket can still be open, for example after its token has expired. */
   private deniedRepair(): Diagnosis | undefined {
-    const errors = [this.repairs.gapFailure?.error, this.repairs.reloadFailure?.error]
+    const { gapFailure, reloadFailure } = this.feed.repairs
+    const errors = [gapFailure?.error, reloadFailure?.error]
     return errors.filter(e => e instanceof RequestError).find(e => e.cause !== 'outage')
   }
 
   private warnings(): string[] {
-    const { gapFailure, reloadFailure } = this.repairs
+    if (!this.feed.ready) return []
+
+    const { gapFailure, reloadFailure } = this.feed.repairs
     const warnings = [...this.annotations.keys()]
     if (gapFailure) warnings.push(`some steps are missing, because loading them failed: ${messageOf(gapFailure.error)}`)
     if (reloadFailure) warnings.push(`some steps may be outdated, because reloading them failed: ${messageOf(reloadFailure.error)}`)

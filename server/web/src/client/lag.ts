@@ -3,10 +3,13 @@ const minSteadyTime = 30 // seconds
 const heartbeatInterval = 5 // seconds
 const evaluationJitter = 2 // seconds
 
+/** Reports whether a step is too old to be the newest one. */
+export const isOverdue = (t: number, step: number, now: number): boolean => now - t > 2 * step + slack
+
 /**
  * Decides from heartbeats whether a subscription is behind. It uses only the server's clock.
  *
- * The server does not report live-delay. However, the lag shrinks during a backfill and grows during a stall, so a lag
+ * The server does not report live-delay. However, the lag shrinks during a replay and grows during a stall, so a lag
  * that stays constant while new steps arrive is the delay.
  */
 export class Lag {
@@ -22,7 +25,7 @@ export class Lag {
     const lag = now - known
     if (known !== this.known) this.estimateDelay(now, lag)
     this.known = known
-    this.behind = lag > this.delay + 2 * this.step + slack
+    this.behind = isOverdue(known + this.delay, this.step, now)
   }
 
   /** Is called at the first heartbeat after a new step, so the lag varies by at most a step or a heartbeat interval. */

@@ -6,7 +6,7 @@ import { multiples } from './time'
 const start = 1_800_000_000
 const window = 120
 const horizon = 10
-const maxBackfill = 80
+const maxBackfill = 40
 const pods = ['a', 'b', 'c']
 
 afterEach(() => {
@@ -42,7 +42,7 @@ class Model extends FakeServer {
     super()
     this.valuesAt = t => this.data.get(t) ?? {}
     this.latency = () => 300 * random()
-    for (const t of multiples(start - window, start, 1)) this.write(t)
+    for (const t of multiples(start - window - 1, start, 1)) this.write(t)
   }
 
   /** Advances by one step. With dropped set, the step is reported instead of sent. */
@@ -77,15 +77,15 @@ class Model extends FakeServer {
     const { socket } = this
     const message = socket.messages.pop()
     if (!message) return
-    const wanted = message.resume === undefined ? this.now - message.backfill : message.resume + 1
+    const { resume = this.now } = message
+    const wanted = resume + 1
     const first = Math.max(wanted, this.now - maxBackfill)
     const stream: Stream = { socket, numbers: [], sent: first - 1, changed: null }
     this.stream = stream
     socket.push({ type: 'ack', id: '0', t: first - 1 })
     if (wanted < first) socket.push({ type: 'dropped', id: '0', from: wanted, to: first - 1 })
-    if (message.resume === undefined) return
-    for (const t of multiples(message.resume - horizon + 1, message.resume, 1)) this.sendStep(stream, t, 1)
-    stream.changed = [0, message.resume - horizon]
+    for (const t of multiples(resume - horizon + 1, resume, 1)) this.sendStep(stream, t, 1)
+    stream.changed = [0, resume - horizon]
   }
 
   private sendStep({ socket, numbers }: Stream, t: number, rev?: number): void {
@@ -99,11 +99,14 @@ class Model extends FakeServer {
   }
 }
 
-test.each(multiples(1, 30, 1))('after outages, late samples and failed queries, the snapshot equals a range query (seed %d)', async seed => {
+const cases = multiples(1, 30, 1).flatMap(seed => ['always', 'never', 'sometimes'].map(sockets => ({ seed, sockets })))
+
+test.each(cases)('after outages, late samples and failed queries, the snapshot equals a range query (seed $seed, sockets work $sockets)', async ({ seed, sockets }) => {
   vi.useFakeTimers({ now: start * 1000, toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'] })
   const random = seeded(seed)
   vi.spyOn(Math, 'random').mockImplementation(random)
   const server = new Model(random)
+  server.acceptsSockets = sockets !== 'never'
   let snapshot: Snapshot | undefined
   const stop = createClient({ url: '/' }).subscribe('x', { window, step: 1 }, s => snapshot = s)
 
@@ -114,6 +117,10 @@ test.each(multiples(1, 30, 1))('after outages, late samples and failed queries, 
     if (random() < 0.02) {
       server.socket.close()
       upAt = i + random() ** 3 * 200
+    }
+    if (sockets === 'sometimes' && i < 250 && random() < 0.02) {
+      server.acceptsSockets = !server.acceptsSockets
+      server.socket.close()
     }
     server.up = i >= upAt
     server.status = i < 280 && random() < 0.1 ? 503 : 200
@@ -127,7 +134,10 @@ test.each(multiples(1, 30, 1))('after outages, late samples and failed queries, 
   await vi.advanceTimersByTimeAsync(100)
   stop()
 
-  const times = multiples(server.now - window, server.now, 1)
+  const polling = !server.acceptsSockets
+  const newest = snapshot?.times.at(-1) ?? 0
+  expect(server.now - newest).toBeLessThanOrEqual(polling ? 7 : 0)
+  const times = multiples(newest - window, newest, 1)
   const series = pods.map(pod => ({ name: `{pod="${pod}"}`, labels: { pod }, values: times.map(t => server.valuesAt(t)[pod] ?? null) }))
-  expect(snapshot).toEqual({ status: 'live', error: null, warnings: [], times, series })
+  expect(snapshot).toEqual({ status: 'live', error: null, polling, warnings: [], times, series })
 })

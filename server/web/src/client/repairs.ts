@@ -17,10 +17,10 @@ export interface Target {
   settled: () => void
 }
 
-/** Loads the steps that a live query omits or does not correct, and retries until that succeeds. */
+/** Loads the history of a live query and the steps that the server omits or does not correct, and retries until that succeeds. */
 export class Repairs {
   reloadFailure: Failure | null = null // of the latest reload
-  private readonly gaps = new Set<{ failure: Failure | null }>()
+  private readonly gaps = new Set<{ failure: Failure }>()
   private changed: { from: number, to: number } | null = null // steps that wait for a reload
   private reloading = false
   private pauses = new AbortController()
@@ -30,29 +30,20 @@ export class Repairs {
     signal.addEventListener('abort', () => this.retry())
   }
 
-  /** Whether the first request for a gap is in flight. */
-  get filling(): boolean {
-    return [...this.gaps].some(gap => !gap.failure)
-  }
-
-  /** The failure of the first gap that has one. An overload can cause many. */
+  /** The failure of the oldest gap. An overload can cause many. */
   get gapFailure(): Failure | null {
-    return [...this.gaps].find(gap => gap.failure)?.failure ?? null
+    return [...this.gaps][0]?.failure ?? null
   }
 
-  /** Loads steps that the server has omitted. */
-  async fill(from: number, to: number): Promise<void> {
-    const gap: { failure: Failure | null } = { failure: null }
-    this.gaps.add(gap)
-    for (let failures = 0; !this.stopped(); failures++) {
-      const begun = performance.now()
-      gap.failure = await this.load(failures === 0 ? from : Math.max(from, this.target.start()), to)
-      if (this.stopped()) return
-      if (!gap.failure) this.gaps.delete(gap)
-      this.target.settled()
-      if (!gap.failure) return
-      await rest(Math.min(minPause * 2 ** failures, maxGapPause), begun, this.pauses.signal)
-    }
+  /** Loads missing steps. It returns the failure of the first request, and retries in the background. */
+  async fill(from: number, to: number): Promise<Failure | null> {
+    const begun = performance.now()
+    const failure = await this.load(from, to)
+    if (this.stopped()) return failure
+
+    if (failure) void this.refill(failure, to, begun)
+    this.target.settled()
+    return failure
   }
 
   /** Schedules a reload of steps that have failed, or that late samples may have changed. */
@@ -69,6 +60,24 @@ export class Repairs {
 
   private stopped(): boolean {
     return this.signal.aborted
+  }
+
+  /** Retries a gap whose first request started at `begun`, until it is loaded or has left the time range. */
+  private async refill(first: Failure, to: number, begun: number): Promise<void> {
+    const gap = { failure: first }
+    this.gaps.add(gap)
+    for (let retries = 0; this.gaps.has(gap); retries++) {
+      await rest(Math.min(minPause * 2 ** retries, maxGapPause), begun, this.pauses.signal)
+      if (this.stopped()) return
+
+      begun = performance.now()
+      const failure = await this.load(Math.max(first.from, this.target.start()), to)
+      if (this.stopped()) return
+
+      if (failure) gap.failure = failure
+      else this.gaps.delete(gap)
+      this.target.settled()
+    }
   }
 
   /** Runs one request at a time, and merges the changes that are reported in the meantime. */

@@ -57,7 +57,6 @@ export class Steps {
   readonly series = new Map<string, Series>()
   histograms = false // some values are native histograms, which a line cannot show
   newest = -Infinity
-  begun = Infinity // the time at which the backfill of a live query starts
   private kept = 0
   private version = 0
   private lastSeries: Series[] = [] // consecutive steps with the same series share this array, which saves memory and lookups
@@ -124,11 +123,6 @@ export class Steps {
       s.kept = false
       s.last = -Infinity
     }
-  }
-
-  /** Reports whether the backfill of a live query over a range is still in progress. */
-  backfills(range: number): boolean {
-    return Number.isFinite(this.begun) && this.newest < this.begun + range - 3 * this.step
   }
 
   /** Returns the number of series that are kept, or that the largest step has if that is higher. */

@@ -14,13 +14,16 @@ export function seconds(text: string): number | null {
 /** Converts seconds to whole milliseconds, which can be compared exactly. */
 export const millis = (t: number): number => Math.round(t * 1000)
 
-/** The maximum number of steps in a range query or a backfill. */
+/** The maximum number of steps in a range query. */
 export const maxSteps = 11_000
 
 export const roundSteps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, 86400]
 
 /** Returns the shortest round step that divides a range into at most this number of points. */
 export const roundStep = (range: number, points: number): number => roundSteps.find(s => range / s <= points) ?? Math.ceil(range / points / 86400) * 86400
+
+/** Returns the last multiple of a step that is not after a time. */
+export const floorStep = (t: number, step: number): number => Math.floor(millis(t) / millis(step)) * millis(step) / 1000
 
 /** Returns the multiples of a step from one time to another, both inclusive. */
 export function multiples(from: number, to: number, step: number): number[] {
@@ -34,7 +37,7 @@ export function multiples(from: number, to: number, step: number): number[] {
 
 /** An estimate of the server's clock. The browser's clock can be minutes off. */
 export class Clock {
-  private offset = 0 // seconds that the server's clock is ahead of the browser's
+  offset = 0 // seconds that the server's clock is ahead of the browser's
 
   /** Returns the current Unix time on the server's clock. */
   now(): number {
@@ -48,5 +51,11 @@ export class Clock {
   observe(time: number, maxAge: number): void {
     const age = this.now() - time
     if (age < -1 || age > maxAge) this.offset -= age
+  }
+
+  /** Records the Date header of a response to a request that was sent at a time of Date.now. */
+  observeResponse(response: Response, sent: number): void {
+    // The header is rounded down to a second, and the server updates it once per second.
+    this.observe(Date.parse(response.headers.get('Date') ?? '') / 1000, (Date.now() - sent) / 1000 + 3)
   }
 }

@@ -13,8 +13,11 @@ export function sleep(ms: number, signal: AbortSignal): Promise<void> {
   })
 }
 
+/** Waits while the page is hidden. */
+export const visible = (): Promise<unknown> => new Promise(requestAnimationFrame)
+
 /** Waits between two requests: for a number of seconds, longer if the request that started at `begun` was slow, and while the page is hidden. */
 export async function rest(seconds: number, begun: number, signal: AbortSignal): Promise<void> {
   await sleep(Math.max(1000 * seconds, pauseFactor * (performance.now() - begun)), signal)
-  await new Promise(requestAnimationFrame)
+  await visible()
 }

@@ -97,7 +97,6 @@ function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.E
   const withBuiltIns = useMemo(() => scope && withTimes(scope, span, stepOf(span), defaultInterval, now), [scope, span.range, span.end, now])
   const names = useMemo(() => [...withBuiltIns ?? []].flatMap(([name, v]) => v.filters ? [] : [name]), [withBuiltIns])
   const annotations = useAnnotations(dashboard.annotations ?? [], p.getAll('annotation'), board)
-  const live = session.live.state.is === 'live' || session.live.state.is === 'catching up'
   const choose = (name: string, values: string[]): void => show(q => {
     q.delete(`var-${name}`)
     for (const v of values) q.append(`var-${name}`, v)
@@ -111,7 +110,7 @@ function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.E
     edit(next)
   }
 
-  const staleSince = (): number => live ? 0 : newest.current
+  const staleSince = (): number => session.live.interrupted ? newest.current : 0
   return <Page span={span} newest={staleSince()} go={to => move(to)}>
     <div class="title">
       <h1><a href={`${base}dashboards`}>Dashboards</a> / {panel === null ? dashboard.title : <a href={base + link(q => q.delete('panel'))}>{dashboard.title}</a>}</h1>

@@ -159,7 +159,7 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name, narro
   const asked = panes.filter(p => p.query.trim() !== '')
   const failed = asked.filter(p => p.error !== '')
   const notes = <Notes failed={failed} />
-  if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : <Placeholder panel={panel} panes={asked} backfills={queries.backfills()} />}</div>
+  if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : <Placeholder panel={panel} panes={asked} />}</div>
   const common = { frame, old, zoom, back, together: 'board' }
   const sampling = samplingNotices(panel, all, frame.step).join(' ')
   const dim = old ? 'body old' : 'body'
@@ -170,7 +170,7 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name, narro
     <TruncationNotice panes={asked} />
     {sampling !== '' && <p class="note sampling">{sampling}</p>}
     {drawn < all.length && <RankingNotice drawn={drawn} total={all.length} ranking={ranking} choose={to => go(`dashboards?${new URLSearchParams([...[...address].filter(([key]) => key !== `rank-${id}`), [`rank-${id}`, to]]).toString()}`)} />}
-    <StaleNotice lines={lines} end={frame.end} times={frame.times} live={board.span.end === null && !queries.backfills()} />
+    <StaleNotice lines={lines} end={frame.end} times={frame.times} live={board.span.end === null} />
     {table && panel.type !== 'table' ? <Values frame={frame} rows={lines} queries={(panel.queries ?? []).map(q => q.legend ?? name)} old={old} />
     : panel.type === 'graph' ? <Lines {...common} id={id} panel={panel} lines={lines} scope={scope} narrow={narrow} />
     : panel.type === 'heatmap' ? <div class="plot"><Heatmap {...common} unit={panel.unit ?? unitOfBuckets(panel.queries?.[0]?.expr ?? '')} point={() => undefined} /></div>
@@ -214,10 +214,10 @@ function Warnings({ panes }: { panes: Pane[] }): JSX.Element {
 }
 
 /** Explains why a panel without errors has no series. */
-function Placeholder({ panel, panes, backfills }: { panel: Panel, panes: Pane[], backfills: boolean }): JSX.Element {
+function Placeholder({ panel, panes }: { panel: Panel, panes: Pane[] }): JSX.Element {
   const { unreachable } = useSession().live
   const ready = panes.some(p => p.ready)
-  if (unreachable && (!ready || backfills)) return <p class="note warning">Waiting for the server, which is unreachable.</p>
+  if (unreachable && !ready) return <p class="note warning">Waiting for the server, which is unreachable.</p>
   if (!ready) return <span class="note">Loading…</span>
   return <><NoData panel={panel} panes={panes} /><Warnings panes={panes} /></>
 }
