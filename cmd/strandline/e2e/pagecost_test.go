@@ -26,6 +26,7 @@ func TestPageCost(t *testing.T) {
 		t.Skip("needs -args -page-cost TIME")
 	}
 	t.Run("first view", firstView)
+	t.Run("first paint", firstPaint)
 	t.Run("many series", manySeries)
 	t.Run("live panels", livePanels)
 	t.Run("viewers", manyViewers)
