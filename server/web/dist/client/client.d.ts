@@ -17,8 +17,8 @@ export interface SubscribeOptions {
 /**
  * The status of a subscription.
  *
- * - `loading`: The client is connecting or loading the history, or the newest step is overdue.
- * - `live`: New steps arrive as the server evaluates them.
+ * - `loading`: The client is loading the history, or the newest step is overdue.
+ * - `live`: New steps arrive, over the WebSocket or by polling.
  * - `reconnecting`: The server is unreachable or unavailable.
  * - `unauthorized`: The token is missing, invalid or expired.
  * - `forbidden`: The credentials lack the `read` role or the team.
@@ -39,6 +39,8 @@ export interface Snapshot {
     status: Status;
     /** The reason for a status other than `loading` and `live`. */
     error: string | null;
+    /** Whether new steps are polled every few seconds instead of pushed, for example because a proxy blocks the WebSocket. It is always set. */
+    polling?: boolean;
     /** PromQL warnings, and notices about steps that are missing or may be outdated. */
     warnings: string[];
     /** Unix timestamps in seconds, oldest first and one step apart. */
