@@ -6,7 +6,7 @@
 // The name of the package and its dashboard-* settings are historical. The dashboards of the web UI do not
 // use it; see package dashboards.
 //
-// The latest values come from a model.Reader. Time ranges are evaluated by the query engine, so they
+// The latest values and increases come from a model.Reader. Other aggregations are evaluated by the query engine, so they
 // have PromQL semantics. Responses are cached briefly by package cache. Computations receive only
 // parsed values, so no request data is retained after its handler returns.
 //

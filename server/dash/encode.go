@@ -27,9 +27,13 @@ type encoder struct {
 // the buffer overshoots by one at most.
 func (e *encoder) check() error {
 	if len(e.buf) > e.max {
-		return &model.LimitError{What: "response bytes", Limit: int64(e.max), Flag: "dashboard-max-response-bytes"}
+		return responseLimitError(e.max)
 	}
 	return e.memory.GrowTo(cap(e.buf))
+}
+
+func responseLimitError(limit int) error {
+	return &model.LimitError{What: "response bytes", Limit: int64(limit), Flag: "dashboard-max-response-bytes"}
 }
 
 // finish closes the answer, with the warnings if there are any.
@@ -51,9 +55,17 @@ func (e *encoder) text(s string) { e.buf = promjson.AppendHTML(e.buf, s) }
 func (e *encoder) labels(ls labels.Labels) { e.buf = promjson.AppendLabels(e.buf, ls) }
 
 // time writes Unix milliseconds as RFC 3339 in UTC.
-func (e *encoder) time(t int64) {
+func (e *encoder) time(t int64) { e.timeIn(t, time.UTC) }
+
+// timeIn writes Unix milliseconds as RFC 3339 with the offset of a time zone.
+func (e *encoder) timeIn(t int64, zone *time.Location) {
+	local := time.UnixMilli(t).In(zone)
+	if _, offset := local.Zone(); offset%60 != 0 { // RFC 3339 cannot express some historical offsets.
+		local = local.UTC()
+	}
+
 	e.raw(`"`)
-	e.buf = time.UnixMilli(t).UTC().AppendFormat(e.buf, layout)
+	e.buf = local.AppendFormat(e.buf, layout)
 	e.raw(`"`)
 }
 
@@ -86,6 +98,11 @@ func special(v float64) string {
 func (e *encoder) point(t int64, v float64, h *histogram.FloatHistogram) {
 	e.raw(`"timestamp":`)
 	e.time(t)
+	e.value(v, h)
+}
+
+// value continues an object with the member value, and with histogram if h is not nil.
+func (e *encoder) value(v float64, h *histogram.FloatHistogram) {
 	if h == nil {
 		e.raw(`,"value":`)
 		e.number(v)
@@ -114,32 +131,4 @@ func (e *encoder) list(n int, each func(i int) error) error {
 	}
 	e.raw(`]`)
 	return nil
-}
-
-// pointWriter writes an array of points; end closes it.
-type pointWriter struct {
-	e *encoder
-	n int
-}
-
-func (w *pointWriter) write(t int64, v float64, h *histogram.FloatHistogram, open bool) error {
-	sep := `,{`
-	if w.n == 0 {
-		sep = `[{`
-	}
-	w.n++
-	w.e.raw(sep)
-	w.e.point(t, v, h)
-	if open {
-		w.e.raw(`,"open":true`)
-	}
-	w.e.raw(`}`)
-	return w.e.check()
-}
-
-func (w *pointWriter) end() {
-	if w.n == 0 {
-		w.e.raw(`[`)
-	}
-	w.e.raw(`]`)
 }

@@ -1,29 +1,29 @@
 package dash
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"time"
 
 	prommodel "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // maxPoints bounds the points of a series, as Prometheus does.
 const maxPoints = 11000
 
 // aggregations over time; the first is the default.
-const aggregations = "avg, sum, min, max, rate"
+const aggregations = "avg, sum, min, max, rate, increase"
 
 // span is a request for the values of a metric over a period.
 type span struct {
@@ -32,6 +32,8 @@ type span struct {
 	points              int
 	end                 time.Time // zero: the present
 	open                bool      // the window that has not ended too
+	zone                *time.Location
+	hasZone             bool // the request specifies it
 	selector            *parser.VectorSelector
 }
 
@@ -52,6 +54,7 @@ func (d *Dash) historical(args *fasthttp.Args) (*request, error) {
 		return nil, api.BadParam("granularity", fmt.Errorf("more than %d points: raise the granularity or shorten the period", maxPoints))
 	}
 	s.points = int(period / s.granularity)
+
 	if s.agg, err = oneOf(args, "agg", aggregations); err != nil {
 		return nil, err
 	}
@@ -61,6 +64,7 @@ func (d *Dash) historical(args *fasthttp.Args) (*request, error) {
 	if !args.Has("reduce") && (s.agg == "min" || s.agg == "max") {
 		s.reduce = s.agg
 	}
+
 	if v := string(args.Peek("end")); v != "" {
 		if s.end, err = instant(v); err != nil {
 			return nil, api.BadParam("end", err)
@@ -71,7 +75,14 @@ func (d *Dash) historical(args *fasthttp.Args) (*request, error) {
 			return nil, api.BadParam("open", fmt.Errorf("%q is not true or false", v))
 		}
 	}
-	key := newKey(PathHistorical, s.metric, s.agg, s.reduce, period.String(), s.granularity.String(), s.end.String(), strconv.FormatBool(s.open), string(args.Peek("partial")))
+
+	zone := string(args.Peek("timezone"))
+	s.hasZone = zone != ""
+	if s.zone, err = loadZone(cmp.Or(zone, "UTC")); err != nil {
+		return nil, api.BadParam("timezone", err)
+	}
+
+	key := newKey(PathHistorical, s.metric, s.agg, s.reduce, period.String(), s.granularity.String(), s.end.String(), strconv.FormatBool(s.open), zone, string(args.Peek("partial")))
 	return &request{key: key, compute: func(ctx context.Context, e *encoder) ([]string, error) { return d.history(ctx, e, s) }}, nil
 }
 
@@ -111,171 +122,50 @@ func instant(v string) (time.Time, error) {
 	return t, nil
 }
 
-// expr is the PromQL of the aggregation over windows of that length.
-func (s *span) expr(window time.Duration) string {
-	f := s.agg + "_over_time"
-	if s.agg == "rate" {
-		f = s.agg
-	}
-	m := &parser.MatrixSelector{VectorSelector: s.selector, Range: window}
-	return f + "(" + m.String() + ")"
-}
-
-// history writes the answer to a request for the values over a period. The windows
-// end at multiples of the granularity, so that asking again gives the same ones.
+// history writes the response to a request for the values over a period, except for its closing brace. The windows
+// are aligned, so that repeated requests return the same ones.
 func (d *Dash) history(ctx context.Context, e *encoder, s *span) (warnings []string, err error) {
 	if s.selector, err = d.selector("metric", s.metric); err != nil {
 		return nil, err
 	}
-	until := d.o.Clock.Now() // no window ends later
+
+	until := d.o.Clock.Now() // No window ends later.
 	if !s.end.IsZero() && s.end.Before(until) {
 		until = s.end
 	}
-	g := s.granularity.Milliseconds()
-	end := floor(until.UnixMilli(), g)
-	start := end - int64(s.points-1)*g
-	res, err := d.q.Range(ctx, s.expr(s.granularity), time.UnixMilli(start), time.UnixMilli(end), s.granularity, query.QueryOptions{Limit: d.o.MaxSeries + 1, Client: "dashboard"})
+	w := newWindows(calendar{s.zone, s.granularity.Milliseconds()}, until.UnixMilli(), s.points, s.open)
+
+	t := &table{byLabels: map[string]*row{}, maxBytes: d.o.MaxResponseBytes, memory: budget.Meter{Read: budget.Of(ctx)}}
+	if s.agg == "increase" {
+		d.q.Used(s.selector, query.SourceQuery)
+		warnings, err = (&increases{reader: d.r, span: s, windows: w, table: t, maxSeries: d.o.MaxSeries}).run(ctx)
+	} else {
+		warnings, err = (&evaluation{engine: d.q, span: s, windows: w, table: t, maxSeries: d.o.MaxSeries}).run(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
-	defer res.Close()
-	notes := res.Warnings
-	m, err := res.Matrix()
-	if err != nil {
-		return nil, err
-	}
-	if len(m) > d.o.MaxSeries {
-		return nil, &model.LimitError{What: "series", Limit: int64(d.o.MaxSeries), Flag: "dashboard-max-series"}
-	}
-	h := &history{span: s, start: start, end: end, until: until.UnixMilli(), series: m}
-	if s.open && h.until > end {
-		part, err := d.q.Instant(ctx, s.expr(time.Duration(h.until-end)*time.Millisecond), until, query.QueryOptions{Limit: d.o.MaxSeries + 1, Client: "dashboard"})
-		if err != nil {
-			return nil, err
-		}
-		defer part.Close()
-		if h.open, err = part.Vector(); err != nil {
-			return nil, err
-		}
-		notes.Merge(part.Warnings)
-	}
-	warnings, _ = notes.AsStrings("", 0, 0)
-	slices.Sort(warnings)
-	return warnings, e.history(h)
+
+	e.writeSpan(s)
+	return warnings, e.writeTable(t, s, w)
 }
 
-func floor(t, g int64) int64 {
-	if r := t % g; r < 0 {
-		return t - r - g
-	}
-	return t - t%g
-}
-
-// history is an evaluated span.
-type history struct {
-	*span
-	start, end, until int64 // of the first and last window, and of the open one
-	series            promql.Matrix
-	open              promql.Vector // the window that has begun and not ended
-}
-
-// history writes the answer, but for its last brace: all series folded into one, and
-// each of them.
-func (e *encoder) history(h *history) error {
+// writeSpan opens the response, and repeats the parameters of the request.
+func (e *encoder) writeSpan(s *span) {
 	e.raw(`{"metric":`)
-	e.text(h.metric)
+	e.text(s.metric)
 	e.raw(`,"agg":`)
-	e.text(h.agg)
+	e.text(s.agg)
 	e.raw(`,"reduce":`)
-	e.text(h.reduce)
+	e.text(s.reduce)
 	e.raw(`,"granularity_seconds":`)
-	e.number(h.granularity.Seconds())
-	e.raw(`,"data":`)
-	if err := e.folded(h); err != nil {
-		return err
+	e.number(s.granularity.Seconds())
+	if s.hasZone {
+		e.raw(`,"timezone":`)
+		e.text(s.zone.String())
 	}
-	e.raw(`,"series":`)
-	all, open := h.joined()
-	return e.list(len(all), func(i int) error { return e.series(h, &all[i], open[all[i].Metric.Hash()]) })
 }
 
-// joined returns all series, with those that began in the open window last, and the
-// open window's values by the hash of the labels.
-func (h *history) joined() ([]promql.Series, map[uint64]*promql.Sample) {
-	open := map[uint64]*promql.Sample{}
-	for i := range h.open {
-		open[h.open[i].Metric.Hash()] = &h.open[i]
-	}
-	known := map[uint64]bool{}
-	for i := range h.series {
-		known[h.series[i].Metric.Hash()] = true
-	}
-	all := slices.Clip([]promql.Series(h.series))
-	for i := range h.open {
-		if !known[h.open[i].Metric.Hash()] {
-			all = append(all, promql.Series{Metric: h.open[i].Metric})
-		}
-	}
-	return all, open
-}
-
-// folded writes the values of all series at each step as one.
-func (e *encoder) folded(h *history) error {
-	g := h.granularity.Milliseconds()
-	steps := make([]reducer, h.points)
-	for i := range h.series {
-		for _, p := range h.series[i].Floats {
-			steps[(p.T-h.start)/g].add(p.T, p.F)
-		}
-	}
-	var last reducer
-	for i := range h.open {
-		if h.open[i].H == nil {
-			last.add(h.until, h.open[i].F)
-		}
-	}
-	w := pointWriter{e: e}
-	for i := range steps {
-		if steps[i].n > 0 {
-			if err := w.write(steps[i].newest, steps[i].value(h.reduce), nil, false); err != nil {
-				return err
-			}
-		}
-	}
-	if last.n > 0 {
-		if err := w.write(h.until, last.value(h.reduce), nil, true); err != nil {
-			return err
-		}
-	}
-	w.end()
-	return nil
-}
-
-func (e *encoder) series(h *history, s *promql.Series, open *promql.Sample) error {
-	e.raw(`{"labels":`)
-	e.labels(s.Metric.DropReserved(func(name string) bool { return name == prommodel.MetricNameLabel }))
-	e.raw(`,"data":`)
-	w := pointWriter{e: e}
-	fs, hs := s.Floats, s.Histograms
-	for len(fs)+len(hs) > 0 {
-		var err error
-		if len(hs) == 0 || len(fs) > 0 && fs[0].T < hs[0].T {
-			err = w.write(fs[0].T, fs[0].F, nil, false)
-			fs = fs[1:]
-		} else {
-			err = w.write(hs[0].T, 0, hs[0].H, false)
-			hs = hs[1:]
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if open != nil {
-		if err := w.write(h.until, open.F, open.H, true); err != nil {
-			return err
-		}
-	}
-	w.end()
-	e.raw(`}`)
-	return nil
+func seriesLimitError(limit int) error {
+	return &model.LimitError{What: "series", Limit: int64(limit), Flag: "dashboard-max-series"}
 }

@@ -1,11 +1,12 @@
 # The parts of the OpenAPI document that only the routes of this package use.
 parameters:
-  agg: {enum: [avg, sum, min, max, rate], description: How to aggregate the samples in each window}
+  agg: {enum: [avg, sum, min, max, rate, increase], description: How to aggregate the samples in each window}
   granularity: {$ref: "#/components/schemas/Duration", description: Length of each window}
   metrics: {type: string, description: Comma-separated metric names or selectors}
   open: {type: boolean, description: "Include the current, incomplete window"}
   period: {$ref: "#/components/schemas/Duration", description: Length of the time range}
   reduce: {enum: [sum, avg, min, max], description: How to combine the series of a metric}
+  timezone: {type: string, description: "IANA time zone in which the windows are aligned, such as Europe/Berlin; default UTC"}
 
 schemas:
   Value:
@@ -23,7 +24,8 @@ schemas:
       type: object
       required: [timestamp, value]
       properties:
-        timestamp: {type: string, format: date-time}
+        start: {type: string, format: date-time, description: Start of the window; only if the request specifies a time zone}
+        timestamp: {type: string, format: date-time, description: End of the window}
         value: {$ref: "#/components/schemas/Value"}
         histogram: {$ref: "#/components/schemas/HistogramTotals"}
         open: {type: boolean}
@@ -66,6 +68,7 @@ schemas:
       agg: {type: string}
       reduce: {type: string}
       granularity_seconds: {type: number}
+      timezone: {type: string}
       data: {$ref: "#/components/schemas/Points"}
       series:
         type: array

@@ -25,7 +25,7 @@ func (d *Dash) Routes() []routing.Route {
 			Methods: []string{"GET"}, Path: PathHistorical, AllowHEAD: true,
 			Summary: "Get values over a time range as plain JSON",
 			Role:    auth.Read, Scoped: true, Group: "dashboard", Admission: routing.QueuedByHandler, NoRestart: true,
-			Params:  "metric! period granularity agg reduce end open partial",
+			Params:  "metric! period granularity timezone agg reduce end open partial",
 			Content: routing.JSON, Response: routing.Schema{Name: "HistoricalValues"},
 			Handler: d.handler(d.historical),
 		},
