@@ -123,6 +123,6 @@ func (a *API) preview(rc *fasthttp.RequestCtx) (*Status, error) {
 	now := a.o.Clock.Now()
 	status := a.status(ctx, o, nil, now)
 	status.Warnings = append(status.Warnings, o.Warnings()...)
-	a.setCoverage(ctx, &status, o, now)
+	a.setPreviewHistory(ctx, &status, o, now)
 	return &status, nil
 }

@@ -7,11 +7,46 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/internal/coverage"
+	"github.com/strandline-db/strandline/server/internal/exhaustion"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-// measure reports the data that the selectors of an SLO have in its window.
-func (a *API) measure(ctx context.Context, o *Objective, now time.Time, options query.QueryOptions) (coverage.Report, error) {
+// windowHistory describes the data that an SLO has in its window.
+type windowHistory struct {
+	coverage coverage.Report
+	seconds  int64               // see historyOf
+	events   *exhaustion.History // nil if its queries failed
+}
+
+// historyQuery measures a windowHistory.
+type historyQuery func(context.Context) (*windowHistory, error)
+
+// historyQueryOf returns the measurement of an SLO with the access of ctx, and a key that identifies its result.
+func (a *API) historyQueryOf(ctx context.Context, o *Objective, now time.Time) (_ historyQuery, key string) {
+	within, options := scope.Of(ctx), queryOptions(ctx)
+	queries, queriesErr := a.eventQueriesOf(ctx, o)
+	key = fmt.Sprintf("%q %s %q %q", within.String(), o.Window, queries.errorRatio, queries.eventRate)
+
+	return func(ctx context.Context) (*windowHistory, error) {
+		if queriesErr != nil {
+			return nil, queriesErr
+		}
+		ctx = scope.With(ctx, within)
+		report, err := a.measureCoverage(ctx, o, now, options)
+		if err != nil {
+			return nil, err
+		}
+
+		h := &windowHistory{coverage: report, seconds: historyOf(report)}
+		if events, err := a.measureEvents(ctx, queries, now, options); err == nil {
+			h.events = &events
+		}
+		return h, nil
+	}, key
+}
+
+// measureCoverage reports the data that the selectors of an SLO have in its window.
+func (a *API) measureCoverage(ctx context.Context, o *Objective, now time.Time, options query.QueryOptions) (coverage.Report, error) {
 	ratio, err := o.rawRatio(a.q.Parser(), o.Window)
 	if err != nil {
 		return coverage.Report{}, err
@@ -35,60 +70,54 @@ func historyOf(report coverage.Report) int64 {
 
 const pendingHistoryWarning = "still measuring how much of the window has data; the numbers may be based on only a part of it"
 
-// setHistories sets HistorySeconds in the statuses that have a ratio. It waits at most historyWait in total.
+// setHistories sets HistorySeconds in the statuses that have a ratio, and Exhaustion in all. It waits at most historyWait in total.
 func (a *API) setHistories(ctx context.Context, list []Status, entries []entry, now time.Time) {
 	measurements := make([]*measurement, len(list))
 	for i, e := range entries {
 		if list[i].Ratio != nil && list[i].Error == "" {
-			measurements[i] = a.startMeasurement(a.contextOf(ctx, e), e.Objective, now)
+			measure, key := a.historyQueryOf(a.contextOf(ctx, e), e.Objective, now)
+			measurements[i] = a.histories.start(key, measure)
 		}
 	}
+
 	for i, m := range measurements {
+		var history *windowHistory
 		if m != nil {
-			list[i].setHistory(a.histories.await(ctx, m), entries[i].restricted)
+			history = list[i].setHistory(a.histories.await(ctx, m), entries[i].restricted)
 		}
+		list[i].Exhaustion = list[i].estimateExhaustion(entries[i].Objective, history, now)
 	}
 }
 
-// startMeasurement returns the current measurement of an SLO's history in the scope of ctx.
-func (a *API) startMeasurement(ctx context.Context, o *Objective, now time.Time) *measurement {
-	within, options := scope.Of(ctx), queryOptions(ctx)
-	key := fmt.Sprintf("%q %s %q %q %q", within.String(), o.Window, o.Good, o.Total, o.ErrorRatio)
-	return a.histories.start(key, func(ctx context.Context) (int64, error) {
-		report, err := a.measure(scope.With(ctx, within), o, now, options)
-		return historyOf(report), err
-	})
-}
-
-// setHistory sets HistorySeconds or adds a warning. result is nil during the first measurement.
-func (s *Status) setHistory(result *historyResult, restricted bool) {
+// setHistory sets HistorySeconds, or adds a warning and returns nil. result is nil during the first measurement.
+func (s *Status) setHistory(result *historyResult, restricted bool) *windowHistory {
 	switch {
 	case result == nil:
 		s.Warnings = append(s.Warnings, pendingHistoryWarning)
+		return nil
 	case result.err != nil:
-		s.warnUnknownHistory(result.err)
+		s.Warnings = append(s.Warnings, "cannot determine how much of the window has data: "+result.err.Error())
 		if restricted {
 			s.hideDetails(false)
 		}
+		return nil
 	default:
-		s.HistorySeconds = new(result.seconds)
+		s.HistorySeconds = new(result.history.seconds)
+		return result.history
 	}
 }
 
-// setCoverage sets the Coverage and the HistorySeconds of a preview.
-func (a *API) setCoverage(ctx context.Context, s *Status, o *Objective, now time.Time) {
-	if s.Error != "" {
-		return
+// setPreviewHistory sets the Coverage, the HistorySeconds and the Exhaustion of a preview.
+func (a *API) setPreviewHistory(ctx context.Context, s *Status, o *Objective, now time.Time) {
+	var history *windowHistory
+	if s.Error == "" {
+		measure, _ := a.historyQueryOf(ctx, o, now)
+		measured, err := measure(ctx)
+		history = s.setHistory(&historyResult{history: measured, err: err}, false)
 	}
-	report, err := a.measure(ctx, o, now, queryOptions(ctx))
-	if err != nil {
-		s.warnUnknownHistory(err)
-		return
-	}
-	s.Coverage = &report
-	s.HistorySeconds = new(historyOf(report))
-}
 
-func (s *Status) warnUnknownHistory(err error) {
-	s.Warnings = append(s.Warnings, "cannot determine how much of the window has data: "+err.Error())
+	if history != nil {
+		s.Coverage = &history.coverage
+	}
+	s.Exhaustion = s.estimateExhaustion(o, history, now)
 }

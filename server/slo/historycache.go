@@ -23,7 +23,7 @@ const (
 
 // historyResult is the outcome of a measurement.
 type historyResult struct {
-	seconds int64
+	history *windowHistory // nil after an error
 	err     error
 	expires time.Time
 }
@@ -65,7 +65,7 @@ func newHistoryCache(c clock.Clock) (*historyCache, error) {
 }
 
 // start returns the measurement for a key. It starts one unless one is running or has a current result.
-func (h *historyCache) start(key string, measure func(context.Context) (seconds int64, _ error)) *measurement {
+func (h *historyCache) start(key string, measure historyQuery) *measurement {
 	now := h.clock.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,11 +87,11 @@ func (h *historyCache) start(key string, measure func(context.Context) (seconds 
 	return m
 }
 
-func (h *historyCache) run(key string, m *measurement, measure func(context.Context) (int64, error)) {
+func (h *historyCache) run(key string, m *measurement, measure historyQuery) {
 	defer close(m.done)
 	result := &historyResult{}
 	_, result.err = h.runner.Get(context.Background(), []byte(key), func(ctx context.Context) (_ []byte, err error) {
-		result.seconds, err = measure(ctx)
+		result.history, err = measure(ctx)
 		return nil, err
 	})
 	now := h.clock.Now()

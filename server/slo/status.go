@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/coverage"
+	"github.com/strandline-db/strandline/server/internal/exhaustion"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -31,7 +32,8 @@ type Status struct {
 	Ratio       *float64            `json:"ratio"`       // of good events over the window, 0 to 1
 	ErrorRatio  *float64            `json:"error_ratio"` // of bad ones
 	ErrorBudget Budget              `json:"error_budget"`
-	BurnRates   map[string]*float64 `json:"burn_rates"` // by window
+	Exhaustion  exhaustion.Estimate `json:"exhaustion_estimate"` // of the budget, at the rate of the last hour
+	BurnRates   map[string]*float64 `json:"burn_rates"`          // by window
 	Alerts      []AlertStatus       `json:"alerts"`
 	Warnings    []string            `json:"warnings,omitempty"` // about downsampled data or deltas in the window, implausible events, or a low target
 	Infos       []string            `json:"infos,omitempty"`
@@ -269,11 +271,16 @@ func (a *API) compute(ctx context.Context, o *Objective, w time.Duration, now ti
 	return a.values(ctx, guarded(expr, guard), now)
 }
 
-func (a *API) values(ctx context.Context, expr string, now time.Time) ([]float64, error) {
-	if a.o.Catalog != nil {
-		expr = a.o.Catalog.Expression(ctx, expr)
+// ruleExpression returns what a rule with the access of ctx evaluates for an expression.
+func (a *API) ruleExpression(ctx context.Context, expr string) string {
+	if a.o.Catalog == nil {
+		return expr
 	}
-	res, err := a.q.Instant(ctx, expr, now, queryOptions(ctx))
+	return a.o.Catalog.Expression(ctx, expr)
+}
+
+func (a *API) values(ctx context.Context, expr string, now time.Time) ([]float64, error) {
+	res, err := a.q.Instant(ctx, a.ruleExpression(ctx, expr), now, queryOptions(ctx))
 	if err != nil {
 		return nil, err
 	}

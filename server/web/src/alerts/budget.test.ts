@@ -1,21 +1,14 @@
 import { expect, test } from 'vitest'
-import { incidentsOf, percentText, timeToExhaustion } from './budget'
-
-const hour = 3600
-const month = 720 * hour
+import { incidentsOf, percentText, timeLeftText } from './budget'
 
 test.each([
-  ['a full budget at the rate that pages', 1, 14.4, month, 50 * hour],
-  ['a small rest at a sustainable rate', 0.1, 0.5, month, 144 * hour],
-  ['one hour of history', 0.5, 2, hour, hour / 2],
-  ['an exhausted budget', -0.21, 0, month, 0],
-])('the time to exhaustion of %s', (_, left, rate, history, want) => {
-  expect(timeToExhaustion(left, rate, month, history)).toBeCloseTo(want)
-})
-
-test('a budget that lasts for another window has no time to exhaustion', () => {
-  expect(timeToExhaustion(0.75, 0.25, month, month)).toBeNull()
-  expect(timeToExhaustion(0.01, 0, month, month)).toBeNull()
+  [20, 'in less than a minute'],
+  [70, 'in about 1 minute'],
+  [5400, 'in about 90 minutes'],
+  [47 * 3600, 'in about 47 hours'],
+  [9.8 * 86400, 'in about 10 days'],
+])('a budget that lasts for %d seconds runs out %s', (seconds, text) => {
+  expect(timeLeftText(seconds)).toBe(text)
 })
 
 test('a sustainable rate or a gap ends an incident', () => {

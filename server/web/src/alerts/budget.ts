@@ -1,3 +1,5 @@
+import { plural } from '../format'
+
 /** Returns a query for the history of a recorded series. read converts a selector to an expression, such as a range function. */
 export type History = (metric: string, read?: (selector: string) => string) => string
 
@@ -6,17 +8,15 @@ const errorRatio = 'slo:sli_error:ratio_rate5m'
 /** The interval in seconds at which the server records the error ratio over 5 minutes. */
 const recordingInterval = 30
 
-/**
- * Returns the seconds until an error budget is exhausted at a burn rate, or null if it lasts for another window. It assumes a
- * constant rate of events, and that no errors leave the window in the meantime. history is the part of the window that has data.
- */
-export function timeToExhaustion(left: number, burnRate: number, window: number, history: number): number | null {
-  if (left <= 0) return 0
-  if (burnRate <= 0) return null
-  // Until the window is full, new events also add to the budget.
-  const whileFilling = burnRate > 1 ? left * history / (burnRate - 1) : Infinity
-  const seconds = history + whileFilling <= window ? whileFilling : (window - (1 - left) * history) / burnRate
-  return seconds < window ? seconds : null
+/** The server's estimate of when an error budget runs out at the rate of the last hour. */
+export type Exhaustion =
+  { state: 'running_out', seconds: number, time: string } | { state: 'not_running_out' | 'exhausted' } | { state: 'insufficient_data', reason: string }
+
+/** Formats the time until a budget runs out, with no more precision than an estimate has. */
+export function timeLeftText(seconds: number): string {
+  if (seconds < 60) return 'in less than a minute'
+  const [size, unit] = seconds >= 2 * 86400 ? [86400, 'day'] : seconds >= 2 * 3600 ? [3600, 'hour'] : [60, 'minute']
+  return `in about ${plural(Math.round(seconds / size), unit)}`
 }
 
 /** Formats a success rate. It rounds down, so that a missed target never looks met, but ignores floating-point error. */

@@ -9,6 +9,7 @@ import { PollStatus, usePolled } from '../polled'
 import { graphOf, Marks } from '../parts'
 import { useSession } from '../session'
 import { BackfillStatus, useBackfills } from './backfill'
+import { timeLeftText } from './budget'
 import { OwnerBadge } from './owner'
 import { initialRangeOf, mayChange, RemainingBudget, seriesHistory, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
 import { SLOEditor } from './sloform'
@@ -70,7 +71,11 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
             <BackfillStatus target={targetOf(o)} backfills={backfills} collapsed />
           </div>
         </th>
-        <td class="word slo-budget" data-label="Error budget remaining"><RemainingBudget of={o} href={graphOf(seriesOf('slo:error_budget_left:ratio', o), windowOf(o))} /></td>
+        <td class="word slo-budget forecast" data-label="Error budget remaining">
+          <RemainingBudget of={o} href={graphOf(seriesOf('slo:error_budget_left:ratio', o), windowOf(o))} />
+          {o.exhaustion_estimate?.state === 'running_out' &&
+            <small title="An estimate at the rate of the last hour">Runs out {timeLeftText(o.exhaustion_estimate.seconds)}</small>}
+        </td>
         <td data-label="Success rate" {...exactProps(o.ratio)}>{successRate(o)}</td>
         {windows.map(w => <td key={w} data-label={`Burn rate (${w})`} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o), 86400)} /></td>)}
         {session.mayStore && <td class="slo-actions">

@@ -7,7 +7,7 @@ import type { Labels } from '../result'
 import { viewOfRule } from '../ruleview'
 import type { Session } from '../session'
 import { targetOwner, type BackfillTarget } from './backfill'
-import { percentText, type History } from './budget'
+import { percentText, type Exhaustion, type History } from './budget'
 import { amountText, isComplete, type Coverage } from './coveragetext'
 import './style.css'
 import './slo.css'
@@ -27,6 +27,7 @@ export interface Objective {
   events_query?: string // the rate of all events over $window
   ratio: number | null
   error_budget: { total: number, left: number | null }
+  exhaustion_estimate?: Exhaustion // a node of release 0.7.0 omits it
   burn_rates: Record<string, number | null>
   alerts: { severity: string, conditions: { long_window: string, short_window: string, factor: number, holds: boolean }[] }[]
   history_seconds?: number // the part of the window that has events

@@ -1,7 +1,6 @@
 import type { JSX } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import { useAddress } from '../address'
-import { serverNow } from '../clock'
 import { exactProps } from '../copy'
 import { restoreFocus } from '../focus'
 import { short, time } from '../format'
@@ -10,12 +9,12 @@ import { InRuleView } from '../ruleview'
 import { useSession } from '../session'
 import type { Span } from '../span'
 import { HistoryActions, type Backfills } from './backfill'
-import { timeToExhaustion, type History } from './budget'
-import { amountText, isComplete } from './coveragetext'
+import { timeLeftText, type History } from './budget'
+import { isComplete } from './coveragetext'
 import { OwnerBadge } from './owner'
 import { LabelList } from './pairs'
 import { QueryGraph } from './querygraph'
-import { BurnRate, eventCoverage, historyOf, initialRangeOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, viewOfSLO, windowOf, type Objective } from './slo'
+import { BurnRate, eventCoverage, initialRangeOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, viewOfSLO, windowOf, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 import { Incidents } from './sloincidents'
 import type { Show, View } from './state'
@@ -69,7 +68,7 @@ export function SLOPage({ of, history, view, show, backfills, refresh }: Props):
       <div><dt>Error budget remaining</dt><dd><RemainingBudget of={of} /></dd></div>
       <div><dt>Success rate</dt><dd {...exactProps(of.ratio)}>{successRate(of)}</dd></div>
       <div><dt>Burn rate (1h)</dt><dd><BurnRate of={of} window="1h" /></dd></div>
-      <div><dt>Exhausted at this rate</dt><dd><Forecast of={of} /></dd></div>
+      <div><dt>Budget runs out (estimate)</dt><dd class="forecast"><Forecast of={of} /></dd></div>
     </dl>
     <div class="slo-problems">
       <ShortHistory of={of} />
@@ -98,15 +97,21 @@ export function SLOPage({ of, history, view, show, backfills, refresh }: Props):
   </article>
 }
 
-/** Shows when the budget is exhausted at the burn rate of the last hour. */
+/** Shows when the budget is exhausted at the rate of the last hour. */
 function Forecast({ of }: { of: Objective }): JSX.Element {
-  const left = of.error_budget.left
-  const rate = of.burn_rates['1h'] ?? null
-  if (left !== null && left <= 0) return <>{isComplete(eventCoverage(of)) ? 'already' : 'over budget so far'}</>
-  if (left === null || rate === null) return <>unknown</>
-  const seconds = timeToExhaustion(left, rate, windowOf(of), historyOf(of))
-  if (seconds === null) return <>not within {of.window}</>
-  return <span title={`${time(serverNow() + seconds)}, or later if earlier errors leave the window`}>in {amountText(seconds)}</span>
+  const estimate = of.exhaustion_estimate
+  switch (estimate?.state) {
+    case 'running_out':
+      return <>{timeLeftText(estimate.seconds)}<small>Around {time(Math.round(Date.parse(estimate.time) / 60_000) * 60)}, at the rate of the last hour</small></>
+    case 'not_running_out':
+      return <>not at this rate<small>If the rate of the last hour continues</small></>
+    case 'exhausted':
+      return <>{isComplete(eventCoverage(of)) ? 'already exhausted' : 'over budget so far'}</>
+    case 'insufficient_data':
+      return <>unknown<small>No estimate, because {estimate.reason}</small></>
+    case undefined:
+      return <>unknown</>
+  }
 }
 
 /** Warns if the graphs include results that were recorded for another target. */
