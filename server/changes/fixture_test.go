@@ -186,13 +186,16 @@ func (s selectedSeries) Read(dst *model.Columns) error {
 
 type row struct {
 	changes.Change
-	Measure   string
-	Values    []*float64
-	FromPeers bool `json:"before_from_peers"`
+	Measure          string
+	Values           []*float64
+	FromPeers        bool   `json:"before_from_peers"`
+	RampEnd          string `json:"ramp_end"`
+	NewTargetMetrics int    `json:"new_target_metrics"`
 }
 
 type response struct {
 	status int
+	body   string
 	Data   struct {
 		Changes     []row
 		Start, Step float64
@@ -204,7 +207,7 @@ type response struct {
 func (r response) String() string {
 	var text strings.Builder
 	for _, c := range r.Data.Changes {
-		fmt.Fprintf(&text, "\n%3.0f %s %.4g -> %.4g %s", c.Strength, c.Measure, c.Before, c.During, c.Metric)
+		fmt.Fprintf(&text, "\n%3.0f %s %.4g -> %.4g %s %s", c.Strength, c.Measure, c.Before, c.During, c.Metric, c.RampEnd)
 	}
 	return text.String()
 }
@@ -220,6 +223,7 @@ func request(t testing.TB, f *changes.Finder, query string) (res response) {
 	rc.Request.SetRequestURI(changes.Path + "?" + query)
 	f.Routes()[0].Handler(rc)
 	require.NoError(t, json.Unmarshal(rc.Response.Body(), &res))
+	res.body = string(rc.Response.Body())
 	res.status = rc.Response.StatusCode()
 	return res
 }

@@ -24,8 +24,11 @@ type identity struct {
 	workload uint64
 	// source is the workload or, if the series does not belong to a pod, a hash of its job and its instance.
 	source uint64
+	// job is a hash of the job, and target one of the job and the instance. Both are 0 without these labels.
+	job, target uint64
 
 	isBucket, isQuantile bool
+	hasOutcome           bool // see isOutcomeLabel
 	// isOrderedByName reports whether the metric name is the first label. Names in upper case sort before it.
 	isOrderedByName bool
 }
@@ -78,6 +81,8 @@ func (x *identifier) identify(key []byte) identity {
 			id.isBucket = bytes.HasSuffix(id.name, []byte("_bucket"))
 		case roleQuantile:
 			id.isQuantile = true
+		case roleOutcome:
+			id.hasOutcome = true
 		case roleJob:
 			job = label.value
 		case roleNamespace:
@@ -93,8 +98,11 @@ func (x *identifier) identify(key []byte) identity {
 			id.peers = combine(id.peers, label.peers)
 		}
 	}
+
+	id.job = job
+	id.target = combine(job, instance)
 	id.workload = job
-	id.source = combine(job, instance)
+	id.source = id.target
 	if pod != 0 {
 		id.pod = combine(combine(pod, namespace), job)
 		id.workload = workload

@@ -149,6 +149,8 @@ func (x *converter) convert(dst *[2]signal, c *model.Columns, name string, t met
 		unit = timestampUnit(c.T, c.V)
 	}
 	isCounter, mayBeCounter := x.classify(c, t, b)
+	s.ceiling = ceilingOf(name)
+
 	switch {
 	case slices.ContainsFunc(c.ST, temporality.IsDelta):
 		s.measure = measureRate
@@ -159,7 +161,7 @@ func (x *converter) convert(dst *[2]signal, c *model.Columns, name string, t met
 			c.V[i] = (float64(c.T[i]) - v*unit) / 1000
 		}
 		s.hold(x.grid, c.T, c.V)
-	case isCounter:
+	case isCounter && !x.isEndingRamp(s, c, name, t):
 		s.measure = measureRate
 		toRates(c.T, c.V, c.V)
 		s.hold(x.grid, c.T, c.V)
@@ -167,10 +169,24 @@ func (x *converter) convert(dst *[2]signal, c *model.Columns, name string, t met
 		s.measure = measureValue
 		s.hold(x.grid, c.T, c.V)
 	}
+
 	s.resolution = x.resolutionOf(s.measure, name, b)
 	isCounting := s.measure == measureRate || s.measure == measureValue && mayBeCounter
 	s.countsEvents = isCounting && !b.isFractional && !isBytes(name)
 	return dst[:1]
+}
+
+// isEndingRamp reports whether a series that behaves like a counter is a gauge that has only grown, such as leaked memory
+// or used disk space. Only its type or its name, and the end of the growth, distinguish the two. It overwrites s.
+func (x *converter) isEndingRamp(s *signal, c *model.Columns, name string, t metricType) bool {
+	hasGaugeName := strings.HasSuffix(name, "_bytes") || s.ceiling > 0
+	if t != typeGauge && (t != typeUnknown || !hasGaugeName) {
+		return false
+	}
+
+	s.resolution = 0
+	s.hold(x.grid, c.T, c.V)
+	return s.findRamp(x.grid).score >= minLevelScore
 }
 
 func isBytes(name string) bool { return strings.Contains(name, "_bytes") }
@@ -201,6 +217,7 @@ func (x *converter) convertHistograms(dst *[2]signal, c *model.Columns) []signal
 	isGauge := x.loadHistograms(c.Hist)
 	count, average := &dst[0], &dst[1]
 	count.measure = measureRate
+	count.ceiling = 0
 	switch {
 	case slices.ContainsFunc(x.st, temporality.IsDelta):
 		count.spread(x.grid, x.t, x.st, x.count)

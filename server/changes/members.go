@@ -2,6 +2,7 @@ package changes
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"unsafe"
 )
@@ -32,16 +33,17 @@ func (c *churn) split(f *finding) (list []*finding) {
 	if f.measure != measureSeries || f.series == 1 || len(c.members) == 0 {
 		return []*finding{f}
 	}
-	before := 1.0
+	before, during := 1.0, 0.0
 	weight := func(m *member) float64 { return m.lost }
-	if f.during > f.before {
-		before = 0
+	if math.IsNaN(f.before) || f.during > f.before {
+		before = math.NaN()
+		during = 1
 		weight = func(m *member) float64 { return m.gained }
 	}
 	slices.SortStableFunc(c.members, func(a, b *member) int { return cmp.Compare(weight(b), weight(a)) })
 	for _, m := range c.members[:min(f.series, len(c.members), maxLimit)] {
 		if weight(m) > 0 {
-			list = append(list, &finding{key: m.key, measure: measureSeries, values: m.coverage, before: before, during: 1 - before, series: 1, score: f.score})
+			list = append(list, &finding{key: m.key, measure: measureSeries, values: m.coverage, before: before, during: during, series: 1, score: f.score})
 		}
 	}
 	return list

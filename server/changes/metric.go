@@ -19,6 +19,7 @@ type metricScan struct {
 	grid      *grid
 	ranking   *ranking
 	pods      *podTracker
+	targets   *targetTracker
 	memory    budget.Meter
 	firstStep int // in which any series has a value
 	members   int // of all groups
@@ -38,11 +39,11 @@ func (m *metricScan) add(id *identity, s *signal) error {
 		return nil
 	}
 	m.firstStep = min(m.firstStep, s.first)
-	if s.score >= minScore {
-		f := &finding{key: id.key, measure: s.measure, values: s.values, series: 1, pattern: s.scores, score: s.score}
-		f.before = s.usual.level
-		f.during, _ = mean(m.grid.selection(&s.values))
-		if err := m.ranking.add(f); err != nil {
+	if err := m.targets.add(id, s); err != nil {
+		return err
+	}
+	if max(s.score, s.ramp.score) >= minScore {
+		if err := m.ranking.add(s.finding(m.grid, id.key)); err != nil {
 			return err
 		}
 	}
@@ -69,6 +70,25 @@ func (m *metricScan) add(id *identity, s *signal) error {
 	return nil
 }
 
+// finding describes how a series differs from its own baseline.
+func (s *signal) finding(g *grid, key []byte) *finding {
+	f := &finding{key: key, measure: s.measure, values: s.values, series: 1}
+	if r := s.ramp; r.score > s.score {
+		f.before = r.from
+		f.during = r.to
+		f.rampEnd = r.end
+		f.pattern = r.pattern(g)
+		f.score = r.score
+		return f
+	}
+
+	f.before = s.usual.level
+	f.during, _ = mean(g.selection(&s.values))
+	f.pattern = s.scores
+	f.score = s.score
+	return f
+}
+
 func (m *metricScan) groupOf(id *identity, s *signal) (*peerGroup, error) {
 	key := groupKey{id.peers, s.measure == measureAverage}
 	if len(m.groups) >= maxGroups && m.byKey[key] == nil {
@@ -91,7 +111,7 @@ func (m *metricScan) finish() error {
 		for _, f := range group.findings(m.grid, ordinary) {
 			f.isChurn = true
 			for _, part := range group.churn.split(f) {
-				if err := m.ranking.add(part); err != nil {
+				if err := m.targets.rank(part, m.ranking); err != nil {
 					return err
 				}
 			}

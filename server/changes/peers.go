@@ -54,6 +54,7 @@ type churn struct {
 type example struct {
 	key    []byte
 	weight float64
+	first  int // step
 }
 
 type newcomer struct {
@@ -109,10 +110,10 @@ func (c *churn) addPresence(g *grid, key []byte, s *signal) {
 
 	gained, lost := presenceChange(g, s)
 	if gained > c.gained.weight {
-		c.gained = example{slices.Clone(key), gained}
+		c.gained = example{slices.Clone(key), gained, s.first}
 	}
 	if lost > c.lost.weight {
-		c.lost = example{slices.Clone(key), lost}
+		c.lost = example{slices.Clone(key), lost, s.first}
 	}
 }
 
@@ -235,6 +236,7 @@ func (p *peerGroup) compareSize(g *grid, ordinary *ordinaryChurn) *finding {
 	f.before = math.Round(u.level)
 	if most-u.high > u.low-fewest {
 		f.key = c.gained.key
+		f.appearedAt = c.gained.first
 		f.during = math.Round(most)
 		if c.highest.signal != nil && c.highest.signal.measure == measureRate {
 			resolution = newCounterResolution
@@ -247,18 +249,23 @@ func (p *peerGroup) compareSize(g *grid, ordinary *ordinaryChurn) *finding {
 		return nil
 	}
 	f.series = max(1, int(math.Abs(f.during-f.before)))
+	if f.before == 0 { // The series are new.
+		f.before = math.NaN()
+	}
+
 	f.pattern = u.compare(g.selection(&f.values), resolution, 0)
 	f.score = p.score(g, &f.pattern)
 	return f
 }
 
-// compareNewcomer scores a new series against its peers. A counter without peers previously had the rate 0.
+// compareNewcomer scores a new series against its peers. A counter without peers is scored as if its rate had
+// been 0, because many are created by their first event. That rate was never measured, so it is not reported.
 func (p *peerGroup) compareNewcomer(g *grid, n *newcomer, ordinary *ordinaryChurn) *finding {
 	if n.signal == nil {
 		return nil
 	}
 	s := n.signal
-	f := &finding{key: n.key, measure: s.measure, values: s.values, during: n.level, series: 1}
+	f := &finding{key: n.key, measure: s.measure, values: s.values, during: n.level, series: 1, appearedAt: s.first}
 	switch {
 	case p.established > 0 && p.measure == s.measure:
 		u := p.usual
@@ -269,14 +276,13 @@ func (p *peerGroup) compareNewcomer(g *grid, n *newcomer, ordinary *ordinaryChur
 		f.score = p.score(g, &f.pattern)
 	case p.established == 0 && s.measure == measureRate && baselineSteps-ordinary.from > minBaselineSteps+settleSteps:
 		u := usualRange{caution: newcomerCaution}
-		if !ordinary.workloads[p.workload] { // A new workload is compared with the existing ones.
+		f.before = math.NaN()
+		f.isNewToWorkload = ordinary.workloads[p.workload]
+		if !f.isNewToWorkload { // A new workload is compared with the existing ones.
 			u.high = ordinary.rate
 		}
 		f.pattern = u.compare(g.selection(&s.values), s.resolution, seriesTolerance)
 		f.score = f.pattern.score(g.selected)
-		for i := ordinary.from; math.IsNaN(f.values[i]); i++ {
-			f.values[i] = 0
-		}
 	default:
 		return nil
 	}

@@ -26,17 +26,37 @@ type finding struct {
 	key            []byte
 	measure        measure
 	values         steps
-	before, during float64
-	series         int  // number of changed series that it represents
-	isChurn        bool // the series appeared or ended
-	isFromPeers    bool // before is the level of its peers
+	before, during float64 // before is NaN if the series are new, and there is nothing to compare them with
+	series         int     // number of changed series that it represents
+	isChurn        bool    // the series appeared or ended
+	isFromPeers    bool    // before is the level of its peers
+	rampEnd        rampEnd // if set, before and during are the two ends of a ramp
 	pattern        pattern
 	score          float64
+
+	appearedAt      int  // the first step of a series that appeared, and otherwise 0
+	isNewToWorkload bool // it is a new counter in a metric that its workload already had
+	newMetrics      int  // the number of metrics that it represents, if it summarizes new targets
+}
+
+// merge counts the series of another finding, and becomes a copy of it if that has a higher score.
+func (f *finding) merge(other *finding) {
+	series := f.series + other.series
+	if bytes.Equal(other.key, f.key) { // One series has changed in two ways.
+		series--
+	}
+
+	if other.score > f.score {
+		*f = *other
+		f.key = slices.Clone(other.key)
+	}
+	f.series = series
 }
 
 // ranking keeps the finding with the highest score of each metric family or, if isPerSeries is set, of each series.
 type ranking struct {
 	best        map[string]*finding // by family or by key
+	summaries   []*finding          // of new targets, which must not displace a change in the same family
 	isPerSeries bool
 	memory      budget.Meter
 }
@@ -66,15 +86,7 @@ func (r *ranking) add(f *finding) error {
 		best = &finding{}
 		r.best[name] = best
 	}
-	series := best.series + f.series
-	if bytes.Equal(f.key, best.key) { // One series has changed in two ways.
-		series--
-	}
-	if f.score > best.score {
-		*best = *f
-		best.key = slices.Clone(f.key)
-	}
-	best.series = series
+	best.merge(f)
 	return nil
 }
 
@@ -129,10 +141,15 @@ func (r *ranking) top(limit int) (list []*finding) {
 		f := r.best[family]
 		rest = append(rest, &candidate{finding: f, source: x.identify(f.key).source})
 	}
+	for _, f := range r.summaries {
+		rest = append(rest, &candidate{finding: f})
+	}
+
 	for len(list) < limit && len(rest) > 0 {
 		next := slices.MaxFunc(rest, func(a, b *candidate) int { return cmp.Compare(a.adjustedScore(), b.adjustedScore()) })
 		for _, c := range rest {
-			if c == next || c.source != next.source {
+			isSummary := c.newMetrics > 0 || next.newMetrics > 0
+			if c == next || c.source != next.source || isSummary {
 				continue
 			}
 			weight := repetitionWeight

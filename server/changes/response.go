@@ -19,7 +19,8 @@ const (
 type Change struct {
 	Metric labels.Labels `json:"metric"`
 	// Before and During are the averages in the baseline and in the time range. If series appeared or ended,
-	// they can be the usual and the most unusual number of series.
+	// they can be the usual and the most unusual number of series. For a ramp, they are its first and its last value.
+	// Before is null in the response if the series is new.
 	Before float64 `json:"before"`
 	During float64 `json:"during"`
 	// Rate reports whether Before and During are rates per second.
@@ -32,10 +33,16 @@ type Change struct {
 
 type row struct {
 	Change
+	// Before replaces that of Change, so that it can be null.
+	Before  *float64    `json:"before"`
 	Measure measure     `json:"measure"`
 	Values  []stepValue `json:"values"`
 	// FromPeers reports that the series is new, and that Before is the average of its peers.
 	FromPeers bool `json:"before_from_peers,omitempty"`
+	// RampEnd reports that the series rose or fell steadily from Before to During, and how that ended.
+	RampEnd rampEnd `json:"ramp_end,omitempty"`
+	// NewTargetMetrics reports that the row represents the new targets of a job, and that many of their metrics.
+	NewTargetMetrics int `json:"new_target_metrics,omitempty"`
 }
 
 // stepValue is NaN if a series has no value in a step.
@@ -81,8 +88,12 @@ func (s *search) response(limit int) *response {
 		res.Warnings = append(res.Warnings, warningNoMatch)
 	}
 	for _, f := range s.ranking.top(limit) {
-		r := row{Measure: f.measure, FromPeers: f.isFromPeers, Values: make([]stepValue, g.size())}
-		r.Change = Change{Metric: model.KeyLabels(f.key), Before: f.before, During: f.during, Rate: f.measure == measureRate, Strength: 100 * f.score, Series: f.series}
+		r := row{Measure: f.measure, FromPeers: f.isFromPeers, RampEnd: f.rampEnd, NewTargetMetrics: f.newMetrics, Values: make([]stepValue, g.size())}
+		r.Change = Change{Metric: model.KeyLabels(f.key), During: f.during, Rate: f.measure == measureRate, Strength: 100 * f.score, Series: f.series}
+		if !math.IsNaN(f.before) {
+			r.Before = &f.before
+		}
+
 		for i := range r.Values {
 			r.Values[i] = stepValue(f.values[i])
 			if g.start+int64(i)*g.step > g.now {

@@ -39,6 +39,7 @@ type assessment struct {
 	usual         usualRange
 	scores        pattern
 	score         float64 // of the whole selected range
+	ramp          ramp    // only of gauges; it has its own score
 }
 
 // assess sets the assessment from the values.
@@ -65,6 +66,9 @@ func (s *signal) assess(g *grid) {
 		s.usual.addShift(&s.scores, g.selection(&s.values), s.resolution)
 		events := s.rareEvents(g)
 		s.score = max(s.scores.score(g.selected), maxRareScore*events/(events+s.usual.caution*rareResolution))
+	}
+	if s.isEstablished && s.measure == measureValue {
+		s.ramp = s.findRamp(g)
 	}
 }
 

@@ -29,6 +29,7 @@ type search struct {
 	loaders *loaders
 	ranking ranking
 	pods    podTracker
+	targets targetTracker
 
 	// open has the metrics that can have further series. That is only current, unless series have labels that sort
 	// before the metric name.
@@ -56,6 +57,7 @@ func newSearch(ctx context.Context, g *grid, metrics *catalog, workers int, isPe
 		loaders:   newLoaders(read, g, metrics, workers),
 		ranking:   ranking{best: map[string]*finding{}, isPerSeries: isPerSeries, memory: budget.Meter{Read: read}},
 		pods:      podTracker{grid: g, pods: map[uint64]*podState{}, memory: budget.Meter{Read: read}},
+		targets:   targetTracker{grid: g, targets: map[uint64]*targetState{}, arrivals: map[arrivalKey]*arrival{}, memory: budget.Meter{Read: read}},
 		open:      map[string]*metricScan{},
 		counts:    map[string]*heldCounts{},
 		firstStep: maxSteps,
@@ -107,6 +109,10 @@ func (s *search) scan(ctx context.Context, r model.Reader, matchers []*labels.Ma
 			return err
 		}
 	}
+
+	if err := s.targets.finish(&s.ranking); err != nil {
+		return err
+	}
 	return s.pods.finish(&s.ranking)
 }
 
@@ -141,7 +147,7 @@ func (s *search) metricOf(id *identity) (*metricScan, error) {
 	metric := s.open[string(id.name)]
 	if metric == nil {
 		metric = &metricScan{
-			name: string(id.name), grid: s.grid, ranking: &s.ranking, pods: &s.pods,
+			name: string(id.name), grid: s.grid, ranking: &s.ranking, pods: &s.pods, targets: &s.targets,
 			memory: budget.Meter{Read: s.read}, firstStep: maxSteps, byKey: map[groupKey]*peerGroup{},
 		}
 		s.open[metric.name] = metric

@@ -24,6 +24,8 @@ type signal struct {
 	resolution float64
 	// countsEvents reports whether the series counts events, or may do so although it is compared by its value.
 	countsEvents bool
+	// ceiling is the maximum value that the metric can have, or 0 if that is unknown.
+	ceiling float64
 
 	assessment
 }

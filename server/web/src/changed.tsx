@@ -2,7 +2,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base } from './address'
 import { matcherHelp, parseMatchers } from './alerts/silences'
-import { commonLabels, familyFilter, formatBefore, formatValue, operatorOf, queryOf, selectorOf, type Change, type Changes } from './changerows'
+import { commonLabels, familyFilter, formatBefore, formatValue, operatorOf, queryOf, remarkOf, selectorOf, type Change, type Changes } from './changerows'
 import { duration, time } from './format'
 import { matcher } from './matchers'
 import { keyOf } from './result'
@@ -90,13 +90,14 @@ function ChangeTable({ result, view }: { result: Result, view: View }): JSX.Elem
     <thead><tr>
       <th scope="col">Metric</th><th scope="col">History</th><th scope="col" class="number">Before</th><th scope="col" class="number">During</th>
     </tr></thead>
-    <tbody>{changes.map(c => <tr key={keyOf(c.metric)}>
+    <tbody>{changes.map(c => <tr key={keyOf(c.metric) + remarkOf(c)}>
       <th scope="row">
         <a title="Add to the graph" href={base + linkTo({ ...view, picked: '', queries: [...view.queries.filter(q => q !== ''), queryOf(c)] })}>
           <Name labels={c.metric} differ={differing(c)} />
         </a>
         {c.series > 1 && <span class="note"> and <a title="List the changed series of this metric"
           href={base + linkTo({ ...view, changesFilter: familyFilter(c, view.changesFilter) })}>{c.series - 1} more</a></span>}
+        {remarkOf(c) !== '' && <small>{remarkOf(c)}</small>}
       </th>
       <td>{c.values && <Spark values={c.values} marked={markedPart(result, c.values.length)} />}</td>
       <td>{formatBefore(c)}</td><td>{formatValue(c, c.during)}</td>

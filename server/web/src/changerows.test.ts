@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { familyFilter, formatBefore, formatValue, onsetSpan, queryOf, type Change } from './changerows'
+import { familyFilter, formatBefore, formatValue, onsetSpan, queryOf, remarkOf, type Change } from './changerows'
 
 const row = (name: string, measure: NonNullable<Change['measure']>): Change =>
   ({ metric: { __name__: name }, before: 1, during: 20, rate: measure === 'rate', series: 1, measure })
@@ -18,6 +18,17 @@ test.each([
 test('the level of peers is not shown as that of a new series', () => {
   expect(formatBefore(row('x', 'rate'))).toBe('1/s')
   expect(formatBefore({ ...row('x', 'rate'), before_from_peers: true })).toBe('new (peers: 1/s)')
+})
+
+test('a value that was never measured is not shown as 0', () => {
+  expect(formatBefore({ ...row('x', 'rate'), before: null })).toBe('new')
+})
+
+test('ramps and new targets have a remark', () => {
+  expect(remarkOf(row('x', 'value'))).toBe('')
+  expect(remarkOf({ ...row('x', 'value'), ramp_end: 'reversal' })).toBe('Rose steadily and then jumped back')
+  expect(remarkOf({ ...row('x', 'value'), during: 0, ramp_end: 'limit' })).toBe('Fell steadily toward its limit')
+  expect(remarkOf({ ...row('up', 'series'), new_target_metrics: 40 })).toContain('40 metrics')
 })
 
 test.each([
