@@ -59,7 +59,7 @@ export function formatBefore(c: Change): string {
 
 /** Explains a row whose numbers are not the averages of one series, or returns ''. */
 export function remarkOf(c: Change): string {
-  if (c.new_target_metrics !== undefined) return `Newly scraped: this row represents ${plural(c.new_target_metrics, 'metric')} of the job's new targets`
+  if (c.new_target_metrics !== undefined) return `Newly scraped in this job, with ${plural(c.new_target_metrics, 'metric')}`
   if (c.ramp_end === undefined || c.before === null) return ''
   return `${c.during > c.before ? 'Rose' : 'Fell'} steadily ${rampEnds[c.ramp_end]}`
 }

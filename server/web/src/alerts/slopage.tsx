@@ -97,12 +97,14 @@ export function SLOPage({ of, history, view, show, backfills, refresh }: Props):
   </article>
 }
 
+const withoutSeconds = (text: string): string => text.replace(/(\d:\d\d):\d\d/, '$1')
+
 /** Shows when the budget is exhausted at the rate of the last hour. */
 function Forecast({ of }: { of: Objective }): JSX.Element {
   const estimate = of.exhaustion_estimate
   switch (estimate?.state) {
     case 'running_out':
-      return <>{timeLeftText(estimate.seconds)}<small>Around {time(Math.round(Date.parse(estimate.time) / 60_000) * 60)}, at the rate of the last hour</small></>
+      return <>{timeLeftText(estimate.seconds)}<small>Around {withoutSeconds(time(Date.parse(estimate.time) / 1000))}, at the rate of the last hour</small></>
     case 'not_running_out':
       return <>not at this rate<small>If the rate of the last hour continues</small></>
     case 'exhausted':
