@@ -88,7 +88,7 @@ export class FakeServer {
     if (!this.allowsOrigin) return null
     if (this.status !== 200) return { status: this.status, body: { status: 'error', error: `error ${this.status}` } }
     const errorType = params.has('start') ? this.rangeFailure(Number(params.get('start')), Number(params.get('end'))) : null
-    if (errorType !== null) return { status: 422, body: { status: 'error', errorType, error: `${errorType} error` } }
+    if (errorType !== null) return { status: 422, body: { status: 'error', errorType, error: `${errorType === 'bad_data' ? 'invalid parameter "query": ' : ''}${errorType} error` } }
     const data = path.endsWith('/query_range') ? this.matrix(params) : {}
     return { status: 200, body: { status: 'success', data } }
   }

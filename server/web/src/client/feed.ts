@@ -247,8 +247,9 @@ export class Feed {
   private async fail(cause: unknown): Promise<void> {
     if (this.stopped()) return
 
-    const error = this.source.describe(cause)
-    const isInvalid = error.type === 'bad_data'
+    const { type, message } = this.source.describe(cause)
+    const error = { type, message: message.replace(/^invalid parameter "query": /, '') } // the user has entered no parameter
+    const isInvalid = type === 'bad_data'
     this.failures++
     if (!isInvalid) await this.connection.verify()
     if (isInvalid || !this.connection.interrupted) this.setError(error, isInvalid)
