@@ -43,6 +43,7 @@ func TestPageAlerts(t *testing.T) {
 	if got := p.read(row + `.innerText`); !strings.Contains(got, evil) || !strings.Contains(got, "42") {
 		t.Errorf("the alert is shown as %q", got)
 	}
+	p.awaitText(".row .value", "42 > 1")
 	p.await("the number beside the view's name", `document.querySelector('nav .count').innerText === '2'`)
 	p.read(row + `.focus()`)
 	p.press("Enter", 13, "\r")

@@ -6,7 +6,7 @@ import type { View } from './view'
 type Node = ReturnType<typeof parser.parse>['topNode']
 
 /** One condition of an alert: what is measured, and the value that it must not pass. */
-interface Condition { expr: string, limit: number | null }
+export interface Condition { expr: string, limit: number | null }
 
 const compares = new Set(['Gtr', 'Lss', 'Gte', 'Lte', 'Eql', 'Neq'])
 const joins = new Set(['And', 'Or', 'Unless'])

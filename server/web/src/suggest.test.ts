@@ -9,6 +9,7 @@ test.each([
   ['increase(sent_bytes_total[1h])', 'bytes'],
   ['rate(sent_bytes_total[5m])', 'bytes/s'],
   ['rate(cpu_seconds_total[5m])', ''],
+  ['min(predict_linear(free_bytes[6h], 4 * 86400))', 'bytes'],
   ['count(heap_bytes)', ''],
   ['heap_bytes / limit_bytes', ''],
   ['cache_hit_ratio', 'ratio'],

@@ -135,6 +135,10 @@ function unit(query: string, n: Node, units?: MetadataUnits): Unit {
     case 'AggregateExpr': {
       const name = /^\w+/.exec(query.slice(n.from, n.to))?.[0] ?? ''
       if (/^histogram_(quantile|avg)$/.test(name)) return unitOfBuckets(query.slice(n.from, n.to), units)
+      if (name === 'predict_linear') {
+        const range = n.lastChild?.firstChild // the last argument is a duration
+        return range ? unit(query, range, units) : ''
+      }
       if (divides.test(name)) return inner() === 'bytes' ? 'bytes/s' : ''
       return keeps.test(name) ? inner() : ''
     }

@@ -4,7 +4,7 @@ import { base } from '../address'
 import { serverNow } from '../clock'
 import { exactProps } from '../copy'
 import { useVariant } from '../embedded'
-import { detailed, duration, plural, short, time } from '../format'
+import { detailed, duration, plural, time } from '../format'
 import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { compare, number, type Labels } from '../result'
@@ -12,12 +12,13 @@ import { Rows } from '../rows'
 import { viewOfRule } from '../ruleview'
 import { useSession } from '../session'
 import { alertPageLink } from './alertlink'
+import { AlertValue } from './alertvalue'
 import { FiringPeriods, Strip, useHistory, type History } from './history'
 import { explainHold, holdKeywords } from './hold'
 import { HoldBadge } from './holdbadge'
 import { OwnerBadge } from './owner'
 import { Choice, Expression, Marks, Prose, Since, State, stateName } from '../parts'
-import { active, alerting, candidatesOf, idOf, own, ruleOf, seriesLabels, states, teamOf, type Alert, type Group, type Groups, type Placed } from './rules'
+import { active, alerting, candidatesOf, idOf, own, ruleOf, seriesLabels, states, summaryOf, teamOf, type Alert, type Group, type Groups, type Placed } from './rules'
 import { AlertSilences } from './silenceform'
 import { silencer, type Silences } from './silences'
 import { type Show, type View } from './state'
@@ -106,7 +107,8 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
           {line.alert.hold && <HoldBadge hold={line.alert.hold} state={line.alert.state} />}
           <Marks labels={line.alert.labels} names={names} />
         </span>
-        <span class="value" {...exactProps(line.alert.value)}>{line.alert.value === null ? '' : short(line.alert.value, line.alert.unit)}</span>
+        <span class="summary">{summaryOf(line.alert) || <code>{line.alert.from?.rule.query}</code>}</span>
+        <AlertValue of={line.alert} />
         <span class="since"><Since t={line.alert.ended ?? line.alert.began} /></span>
         <Strip history={history} list={history.periods.get(line.alert.id)?.list ?? []} />
       </button>
@@ -136,11 +138,23 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
     {shared.length > 0 && all.length > 1 && <p class="note">Common labels: <Marks labels={Object.fromEntries(shared)} names={shared.map(s => s[0])} /></p>}
     {polled.data && all.length === 0 && <NoAlerts rules={[...rules.values()].flat().length} view={view} />}
     {all.length > 0 && lines.length === 0 && <p class="note">No alerts match the filter. <button onClick={() => show({ search: '', state: '' })}>Show all</button> <button onClick={() => show({ tab: 'rules', state: '' })}>Search rules instead</button></p>}
+    {lines.length > 0 && <Headings view={view} />}
     <Rows label="Alerts" rows={lines} keyOf={l => 'alert' in l ? l.alert.id : `group ${l.group}`} draw={draw} open={view.open}
       details={l => 'alert' in l ? <Details alert={l.alert} view={view} rules={rules}>
         <AlertSilences labels={l.alert.labels} active={now} silenced={silencesOf(l.alert.labels)} silences={silences} />
       </Details> : <></>} />
   </>
+}
+
+/** The headings of the columns. Screen readers skip them, because each row is a button that is read as a whole. */
+function Headings({ view }: { view: View }): JSX.Element {
+  return <div class="alert-headings" aria-hidden="true">
+    <span>State</span>
+    <span>Alert</span>
+    <span class="value">Value and threshold</span>
+    <span>Since</span>
+    <span>{view.end === null && !view.from ? `Fired in the last ${duration(view.range)}` : 'Fired in this range'}</span>
+  </div>
 }
 
 function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {

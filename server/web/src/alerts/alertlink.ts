@@ -1,5 +1,7 @@
-import { incidentSpan } from '../incident'
+import { incidentSpan, type Condition } from '../incident'
 import type { Labels } from '../result'
+import type { Span } from '../span'
+import { linkTo as linkToExplore, parseView as parseExploreView } from '../view'
 import { linkTo, parseView } from './state'
 
 /** Parses a JSON object of labels. It returns null for anything else, such as a truncated link. */
@@ -16,6 +18,19 @@ export function parseAlertLabels(text: string): Labels | null {
 /** Returns the address of an alert's page, with a time range around the time since which it was active. owner is the team of its rule. */
 export function alertPageLink(labels: Labels, since: number, now: number, owner: string | null, expr = ''): string {
   return linkTo({ ...parseView(new URL('http://page/alerts')), ...incidentSpan(Math.floor(since), now), alert: JSON.stringify(labels), owner, expr })
+}
+
+/** Returns the address of "What else changed?" in a fixed time range, with a graph of an alert's conditions. */
+export function changesLink(span: Span, graphed: Condition[], series: Labels, ruleView: string): string {
+  return linkToExplore({
+    ...parseExploreView(new URLSearchParams()),
+    ...span,
+    queries: graphed.map(c => c.expr),
+    limits: graphed.map(c => c.limit),
+    picked: JSON.stringify(series),
+    ruleView,
+    changes: true,
+  })
 }
 
 /**

@@ -4,16 +4,15 @@ import { base } from '../address'
 import { onsetSpan } from '../changerows'
 import { serverNow } from '../clock'
 import { exactProps } from '../copy'
-import { duration, plural, short, time } from '../format'
-import { conditions } from '../incident'
+import { duration, plural, time } from '../format'
+import { conditions, type Condition } from '../incident'
 import { Expression, Prose, Since, State } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import type { Labels } from '../result'
 import { InRuleView, viewOfRule, ViewNote } from '../ruleview'
 import { useSession } from '../session'
 import type { Span } from '../span'
-import { linkTo, parseView as parseExploreView } from '../view'
-import { parseAlertLabels } from './alertlink'
+import { changesLink, parseAlertLabels } from './alertlink'
 import { Delivery } from './delivery'
 import { Strip, useAlertHistory } from './history'
 import { explainHold } from './hold'
@@ -27,6 +26,7 @@ import { active, alerting, candidatesOf, idOf, ruleOf, seriesLabels, teamOf, typ
 import { AlertSilences } from './silenceform'
 import { silencer, type Silences } from './silences'
 import { sloKey, type Show, type View } from './state'
+import { valueText } from './value'
 
 interface Props { view: View, show: Show, silences: Polled<Silences> }
 
@@ -121,7 +121,7 @@ function Status({ alert, from, isCurrent }: { alert: Alert | undefined, from: Pl
     return <>
       <State is={alert.state} />
       {alert.hold && <HoldBadge hold={alert.hold} state={alert.state} />}
-      {alert.value !== null && <span>{alert.hold ? 'Last value' : 'Value'} <b {...exactProps(alert.value)}>{short(alert.value, alert.unit)}</b></span>}
+      {alert.value !== null && <span>{alert.hold ? 'Last value' : 'Value'} <b {...exactProps(alert.value)}>{valueText(alert.value, alert.unit)}</b></span>}
       <span>Active since <Since t={alert.began} /></span>
     </>
   }
@@ -129,16 +129,13 @@ function Status({ alert, from, isCurrent }: { alert: Alert | undefined, from: Pl
   return isKnown ? <State is="over" word="not firing" /> : <State is="unknown" word="state unknown" />
 }
 
-interface OtherChangesProps { began: number | null, span: Span, graphed: ReturnType<typeof conditions>, series: Labels, ruleView: string }
+interface OtherChangesProps { began: number | null, span: Span, graphed: Condition[], series: Labels, ruleView: string }
 
 /** Links to the changes around the time when the alert's condition began to hold or, if that is unknown, in the range of the graph. */
 function OtherChanges({ began, span, graphed, series, ruleView }: OtherChangesProps): JSX.Element {
   const now = serverNow()
-  const link = linkTo({
-    ...parseExploreView(new URLSearchParams()),
-    ...began === null ? { range: span.range, end: span.end ?? Math.floor(now) } : onsetSpan(began, now),
-    queries: graphed.map(c => c.expr), limits: graphed.map(c => c.limit), picked: JSON.stringify(series), ruleView, changes: true,
-  })
+  const range = began === null ? { range: span.range, end: span.end ?? Math.floor(now) } : onsetSpan(began, now)
+  const link = changesLink(range, graphed, series, ruleView)
   return <p class="other-changes"><a href={base + link}>What else changed?</a> {began !== null && <i>around {time(began)}, when this alert began</i>}</p>
 }
 

@@ -1,8 +1,7 @@
 import { short, time, type Unit } from '../format'
-import { conditions } from '../incident'
 import { keyOf, number, type Labels } from '../result'
-import { unitOf } from '../suggest'
 import { holdOf, type Hold, type HoldFields } from './hold'
+import { valueUnit } from './value'
 
 /** What /api/v1/rules answers, as Prometheus does. */
 export interface Groups { groups: Group[] }
@@ -57,9 +56,6 @@ interface RuleAlert extends HoldFields {
 
 /** A rule with the group that it belongs to. */
 export interface Placed { rule: Rule, group: Group }
-
-/** The unit of an alert's value, as far as the names of metrics tell. */
-export const unitOfRule = ({ query }: Rule): Unit => unitOf(conditions(query)[0]?.expr ?? query)
 
 export type State = 'firing' | 'pending' | 'over'
 export const states: State[] = ['firing', 'pending', 'over']
@@ -126,11 +122,18 @@ export function ruleOf(labels: Labels, rules: Map<string, Placed[]>, owner: stri
 /** Returns the labels of an alert that come from its series rather than from the rule. */
 export const seriesLabels = (labels: Labels, rule: Rule): Labels => Object.fromEntries(Object.entries(labels).filter(([n]) => n !== 'alertname' && rule.labels?.[n] === undefined))
 
+/** Returns the summary or the description of an alert, or "". A resolved alert has only those of its rule that are not templates. */
+export function summaryOf({ annotations, from }: Pick<Alert, 'annotations' | 'from'>): string {
+  const texts = (of: Labels = {}): string[] => [of.summary, of.description, of.message].flatMap(text => text ?? [])
+  const constant = texts(from?.rule.annotations).filter(text => !text.includes('{{'))
+  return [...texts(annotations), ...constant].find(text => text.trim() !== '') ?? ''
+}
+
 /** Returns the firing and pending alerts. */
 export function active(groups: Group[]): Alert[] {
   return groups.flatMap(group => group.rules.flatMap(rule => {
     if (!rule.alerts?.length) return []
-    const unit = unitOfRule(rule)
+    const unit = valueUnit(rule.query)
     return rule.alerts.map(a => ({
       id: idOf(a.labels), state: a.state, labels: a.labels, annotations: a.annotations, value: number(a.value), unit,
       began: Date.parse(a.activeAt) / 1000, ended: null, from: { rule, group }, cannotSilence: a.cannotSilence === true, hold: holdOf(a),

@@ -34,6 +34,20 @@ export function comparisonOf(expr: string): Comparison | null {
   return isNumber(left) ? { query: right, sign: swapped, threshold: left } : null
 }
 
+/** Returns the part of an expression that provides its values. The right side of `and` and `unless` only filters them. */
+export function valueSource(expr: string): string {
+  const [left, operator] = operationOf(expr, true)
+  const isFilter = operator?.name === 'And' || operator?.name === 'Unless'
+  return left && isFilter ? valueSource(expr.slice(left.from, left.to)) : expr
+}
+
+/** Returns the operands of a subtraction, or null for any other expression. */
+export function differenceOf(expr: string): [string, string] | null {
+  const nodes = operationOf(expr, true)
+  const texts = nodes.map(n => expr.slice(n.from, n.to))
+  return nodes[1]?.name === 'Sub' ? [texts[0] ?? '', texts.at(-1) ?? ''] : null
+}
+
 /** Reports whether a query already filters its results, so that it needs no threshold. */
 export const hasCondition = (query: string): boolean =>
   /^(Gtr|Lss|Gte|Lte|Eql|Neq|And|Or|Unless)$/.test(operationOf(query, false)[1]?.name ?? '') || /^\s*absent(_over_time)?\s*\(/.test(query) || comparisonOf(query) !== null
