@@ -94,6 +94,8 @@ func TestPageCluster(t *testing.T) {
 	p.await("a leader of each group", `[...document.querySelectorAll('[aria-label=Shards] tbody tr')].every(r => r.innerText.split(/\tleader/).length === 2)`)
 	c.nodes[2].kill(t)
 	p.await("what is wrong", `document.querySelector('.problems').innerText.includes('n3 is unreachable') && document.querySelector('.problems').innerText.includes('Restart the node')`)
+	p.awaitText(".problems", "There is no spare node")
+	p.awaitText(".safety", "The data is safe, but another failure can stop writes")
 	c.launch(t, 2)
 	c.await(t, 2)
 	p.await("all well again", `document.querySelector('.problems') === null && document.querySelector('main').innerText.includes('3 nodes, all healthy')`)

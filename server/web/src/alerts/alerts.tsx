@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { base, useAddress } from '../address'
-import { Problems, useOverview, useSilences } from '../cluster/health'
+import { Problems, useServerHealth, useSilences } from '../cluster/health'
 import { restoreFocus } from '../focus'
 import { useLazy } from '../lazy'
 import { Page } from '../page'
@@ -18,7 +18,7 @@ import { Subscriptions } from './subscriptions'
 import { RuleList } from './rulelist'
 import './style.css'
 
-const ServerProblems = ({ silences }: { silences: Polled<Silences> }): JSX.Element => <Problems found={useOverview(silences).found} />
+const ServerProblems = ({ silences }: { silences: Polled<Silences> }): JSX.Element => <Problems found={useServerHealth(silences).found} />
 
 const loadEditor = async () => (await import('./ruleeditor')).RuleEditor
 

@@ -1,15 +1,16 @@
 import type { JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { go, useAddress, type Way } from '../address'
+import { base, go, useAddress, type Way } from '../address'
 import { useVariant } from '../embedded'
 import { plural, time } from '../format'
+import { manualLink } from '../manual'
 import { Page } from '../page'
-import { ago } from '../parts'
+import { ago, State } from '../parts'
 import { PollStatus } from '../polled'
 import { useSession } from '../session'
 import { Budget } from './budget'
 import { Differences } from './differences'
-import { Problems, useOverview, useSilences } from './health'
+import { Problems, useServerHealth, useSilences } from './health'
 import { Jobs } from './jobs'
 import { Nodes } from './nodes'
 import { backupSummary } from './objectstore'
@@ -17,6 +18,7 @@ import { Quotas } from './quotas'
 import { RemoteWrite } from './remotewrite'
 import { Retention } from './retention'
 import { TopQueries, ActiveQueries } from './running'
+import type { Safety } from './safety'
 import { LimitsAndSettings, useVersion } from './settings'
 import { isStandby, Standby } from './standby'
 import { Moves, Shards } from './shards'
@@ -41,19 +43,27 @@ export function Cluster(): JSX.Element {
   return scoped ? <Page><ActiveQueries />{top}</Page> : <ServerStatus address={address} show={show} top={top} />
 }
 
-/** Problems, nodes, shards, queries and limits. */
+/** States whether the data is safe. The problems below it have the remedies. */
+function Verdict({ of: { state, headline, detail, advisesBackup } }: { of: Safety }): JSX.Element {
+  return <section class={`safety ${state}`} aria-label="Data safety">
+    <h1><State is={state} word={headline} /></h1>
+    <p>{detail} {advisesBackup && <>No automatic backup is configured. <a href={base + manualLink('backup')}>Set up backups</a></>}</p>
+  </section>
+}
+
+/** The safety of the data, problems, nodes, shards, queries and limits. */
 function ServerStatus({ address, show, top }: { address: URL, show: Show, top: JSX.Element }): JSX.Element {
-  const { settings, runtime, status, pair, storesMetrics, ownSelector, health, found, checked } = useOverview(useSilences())
+  const { settings, runtime, status, pair, storesMetrics, ownSelector, health, found, safety } = useServerHealth(useSilences())
   const version = useVersion()
   const { full } = useVariant()
   const me = settings.data?.['cluster-node'] ?? ''
   const backup = backupSummary(health.objectStore)
   return <Page>
+    <Verdict of={safety} />
     <PollStatus on={settings} />
     <PollStatus on={status} />
     <Problems found={found} />
     {runtime && settings.data && <p class="note">
-      {checked && found.length === 0 && (status.data ? `${plural(status.data.nodes.length, 'node')}, all healthy. ` : 'The server is healthy. ')}
       {me !== '' && `Connected to ${me}: `}Strandline {version} on {runtime.hostname}, {plural(runtime.GOMAXPROCS, 'core')}, uptime {ago(Date.parse(runtime.startTime) / 1000)} (started {time(Date.parse(runtime.startTime) / 1000)}).
     </p>}
     {pair && <Standby status={pair} />}
@@ -64,11 +74,11 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     {status.data?.split && <SplitProgress split={status.data.split} />}
     {status.data?.split && status.data.recommendedShards !== undefined && <SplitAdvice shards={status.data.split.shards} recommended={status.data.recommendedShards} />}
     {settings.data && <RemoteWrite node={me} stores={storesMetrics} ownSelector={ownSelector} />}
-    <ActiveQueries />
-    <Budget />
-    {full && <Jobs />}
     {status.data && <Shards status={status.data} />}
+    {full && <Jobs />}
+    <ActiveQueries />
     {top}
+    <Budget />
     {full && <Usage />}
     <Quotas quotas={health.quotas} />
     {full && <Tokens />}

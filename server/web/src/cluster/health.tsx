@@ -10,6 +10,7 @@ import type { TargetList } from '../targets/model'
 import { failureCounters, increases, losses, type Sample } from './losses'
 import { problems, type Health } from './problems'
 import { useQuotas } from './quotas'
+import { safetyOf, type Safety } from './safety'
 import type { Runtime, Settings } from './settings'
 import { isStandby, type StandbyStatus } from './standby'
 import { byNode, type Family, type Problem, type Status, type Vector } from './status'
@@ -34,7 +35,7 @@ export const ownSamples = (families: Family[], node: string): Sample[] => famili
 
 export const useSilences = (): Polled<Silences> => usePolled<Silences>('silences', {}, 10_000)
 
-interface Overview {
+export interface ServerHealth {
   settings: Polled<Settings>
   runtime: Runtime | null
   status: Polled<Status>
@@ -43,14 +44,14 @@ interface Overview {
   ownSelector: string // see useOwnSelector
   health: Health
   found: Problem[]
-  checked: boolean // all checks have returned a result
+  safety: Safety
 }
 
 /**
  * Checks the health of all nodes. It uses the metrics that they store, and also reads those of the
  * connected node directly, because a failure can prevent them from being stored.
  */
-export function useOverview(silences: Polled<Silences>): Overview {
+export function useServerHealth(silences: Polled<Silences>): ServerHealth {
   const settings = usePolled<Settings>('status/flags', {}, minute)
   const runtime = usePolled<Runtime>('status/runtimeinfo', {}, minute / 4)
   const me = settings.data?.['cluster-node'] ?? ''
@@ -103,7 +104,16 @@ export function useOverview(silences: Polled<Silences>): Overview {
   const found = problems(health, status.data)
   const failed = checks.find(c => c.error !== '')
   if (failed) found.push({ what: 'Some health checks failed, so there may be other problems.', remedy: failed.error })
-  return { settings, runtime: runtime.data, status, pair: pair.data, storesMetrics, ownSelector, health, found, checked: checks.every(c => c.data !== null) && (me === '' || status.data !== null) }
+
+  const essential = [settings, own, ...me === '' ? [] : [status]]
+  const safety = safetyOf({
+    health,
+    status: status.data,
+    problems: found.length,
+    checks: essential.some(c => c.error !== '') ? 'failed' : [...essential, ...checks].every(c => c.data !== null || c.error !== '') ? 'done' : 'running',
+    needsBackup: settings.data?.['backup-dir'] === '' && health.objectStore.age.size === 0 && pair.data?.peerURL === undefined,
+  })
+  return { settings, runtime: runtime.data, status, pair: pair.data, storesMetrics, ownSelector, health, found, safety }
 }
 
 export function Problems({ found }: { found: Problem[] }): JSX.Element | null {

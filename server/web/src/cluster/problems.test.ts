@@ -14,6 +14,17 @@ test('the remedy for an unreachable node depends on its replicas and the quorum'
   expect(commands('n1', 'n4')).toEqual(['strandline cluster remove n4'])
 })
 
+test('the conditions for healing are listed only if there is a spare node', () => {
+  const healing = 'the replicas on n3 are not being rebuilt because no other node can receive them: it needs enough space'
+  const advice = (...names: string[]): string[] => {
+    const nodes = names.map(name => ({ name, address: '', state: 'member', answers: name !== 'n3', replicas: 1, leads: 0, bytes: 0 }))
+    const members = nodes.slice(0, 3).map(n => ({ address: n.name, voter: true, answers: n.answers, lag: 0 }))
+    return clusterProblems({ node: 'n1', nodes, groups: [{ group: 'shard 0', leader: 'n1', members }], underReplicated: [0], healing }).map(p => p.command ?? p.remedy)
+  }
+  expect(advice('n1', 'n2', 'n3')).toEqual(['strandline cluster replace n3 NEW_NODE', expect.stringMatching(/^There is no spare node/)])
+  expect(advice('n1', 'n2', 'n3', 'n4')).toEqual([expect.stringContaining('remove n3'), expect.stringContaining('enough space')])
+})
+
 test('recovery is not recommended for a zone that is down', () => {
   const members = ['n1', 'n2', 'n3', 'n4'].map((address, i) => ({ address, voter: true, answers: i > 1, lag: 0 }))
   const found = clusterProblems({ node: 'n3', nodes: [], groups: [{ group: 'shard 0', leader: '', members }], downZone: 'a' })

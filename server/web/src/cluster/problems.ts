@@ -32,9 +32,10 @@ export const problems = (health: Health, status: Status | null): Problem[] => [.
 
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1).replaceAll('`', '')}.`
 
-function unreachableRemedy({ name, replicas }: Node, quorumLost: boolean): Omit<Problem, 'what'> {
+function unreachableRemedy({ name, replicas }: Node, quorumLost: boolean, noSpare: boolean): Omit<Problem, 'what'> {
   if (quorumLost) return { remedy: 'Restart the node if you can.' }
   if (replicas === 0) return { remedy: 'It has no replicas: any that it had were rebuilt on other nodes. Restart it and rebalance, or remove it:', command: `strandline cluster remove ${name}`, manual: manualLink('cluster', 'automatic-healing') }
+  if (noSpare) return { remedy: 'Restart the node, and it will catch up automatically. If its host is permanently lost, start a new node with cluster-join, and run:', command: `strandline cluster replace ${name} NEW_NODE`, manual: manualLink('cluster', 'replacing-a-node') }
   return { remedy: 'Restart the node, and it will catch up automatically. If it is permanently lost, remove it and re-replicate its shards:', command: `strandline cluster remove ${name} --force && strandline cluster rebalance`, manual: manualLink('cluster', 'failures-and-automatic-repair') }
 }
 
@@ -63,7 +64,22 @@ const healthProblems = ({ name, health }: Node): Problem[] => (health?.problems 
 /** Reports whether a node is running, although the connected node may be unable to reach it. */
 const isRunning = ({ answers, health }: Node): boolean => answers || (health?.problems ?? []).some(p => p.cause === 'inbound' || p.cause === 'link')
 
-export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], downZone, healing, healingPaused, settingDifferences = [] }: Status): Problem[] {
+/** Reports whether shards lack replicas that no node can take over, because every running member already stores these shards. */
+function lacksSpareNode({ nodes, groups, underReplicated = [] }: Status): boolean {
+  const affected = groups.filter(g => underReplicated.some(shard => g.group === `shard ${shard}`))
+  const running = nodes.filter(n => isRunning(n) && n.state === 'member')
+  return affected.length > 0 && affected.every(g => running.every(n => g.members?.some(m => m.address === n.name)))
+}
+
+function replicationRemedy({ nodes, healing }: Status, noSpare: boolean): Omit<Problem, 'what'> {
+  if (nodes.every(n => n.answers)) return { remedy: 'Make sure that the cluster has at least three nodes, then run:', command: 'strandline cluster rebalance' }
+  if (noSpare) return { remedy: 'There is no spare node on which to rebuild the missing replicas, so they stay missing until the node returns or is replaced.' }
+  return { remedy: healing ? sentence(healing) : '' }
+}
+
+export function clusterProblems(status: Status): Problem[] {
+  const { nodes, groups, underReplicated = [], zoneWarnings = [], downZone, healingPaused, settingDifferences = [] } = status
+  const noSpare = lacksSpareNode(status)
   const found: Problem[] = []
   const blocked = groups.filter(lacksQuorum).map(g => g.group)
   if (blocked.length > 0) found.push({ what: `No quorum for ${blocked.join(', ')}. Affected writes are rejected, and senders will retry.`, ...quorumRemedy(downZone) })
@@ -71,13 +87,12 @@ export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarni
   if (leaderless.length > 0) found.push({ what: `No leader for ${leaderless.join(', ')}. Affected writes are rejected, and senders will retry.`, remedy: 'A quorum of replicas must be running and able to reach each other.' })
   for (const n of nodes) {
     if (n.waits) found.push({ what: `${n.name} is starting: ${n.waits}`, remedy: '' })
-    else if (!isRunning(n)) found.push({ what: `${n.name} is unreachable.`, ...unreachableRemedy(n, blocked.length > 0) })
+    else if (!isRunning(n)) found.push({ what: `${n.name} is unreachable.`, ...unreachableRemedy(n, blocked.length > 0, noSpare) })
     found.push(...healthProblems(n))
   }
   if (underReplicated.length > 0) {
     const what = `${plural(underReplicated.length, 'shard')} ${underReplicated.length === 1 ? 'has' : 'have'} fewer than three available replicas.`
-    const remedy = nodes.every(n => n.answers) ? { remedy: 'Make sure that the cluster has at least three nodes, then run:', command: 'strandline cluster rebalance' } : { remedy: healing ? sentence(healing) : '' }
-    found.push({ what, ...remedy, manual: manualLink('cluster', 'automatic-healing') })
+    found.push({ what, ...replicationRemedy(status, noSpare && blocked.length === 0), manual: manualLink('cluster', 'automatic-healing') })
   }
   if (healingPaused) found.push({ what: 'Automatic healing is paused.', remedy: 'After the maintenance, run:', command: 'strandline cluster resume-healing' })
   if (settingDifferences.length > 0) found.push({ what: `Settings differ between nodes: ${settingDifferences.map(d => d.setting).join(', ')}.`, remedy: 'This is expected during a rolling change. Otherwise, give all nodes the same values, then reload or restart them.', manual: manualLink('cluster', 'settings-that-must-be-equal') })

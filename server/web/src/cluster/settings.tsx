@@ -26,7 +26,7 @@ export function LimitsAndSettings({ settings, search, find }: { settings: Settin
   const names = Object.keys(settings).sort().filter(n => [n, settings[n], help.get(n)].some(text => text?.includes(search.trim())))
   return <section>
     <h2>Limits</h2>
-    <table><tbody>{memory > 0 && <tr>
+    <table class="limits"><tbody>{memory > 0 && <tr>
       <th scope="row">Memory for series</th>
       <td><meter high={0.8} value={memory} aria-hidden="true" /></td>
       <td>{short(memory, 'ratio', 0)} used</td>
