@@ -182,9 +182,9 @@ func buildAndShare(p *tab, base string) {
 	p.click(".editbar button", "Save")
 	p.await("an ID from the title", `location.search.includes('id=my-shop-') && `+panelText("sum")+`.includes('15')`)
 	p.click("button", "Share")
-	p.click(".share label", "Lock time range")
-	p.await("a fixed link", `document.querySelector('.share input').value.includes('end=')`)
-	p.open(p.read(`document.querySelector('.share input').value`))
+	p.click(".share-link label", "Lock time range")
+	p.await("a fixed link", `document.querySelector('.share-link input').value.includes('end=')`)
+	p.open(p.read(`document.querySelector('.share-link input').value`))
 	p.await("the shared view", panels+` === 3 && `+state+`.startsWith('paused')`)
 }
 

@@ -272,8 +272,8 @@ func TestPageLongRange(t *testing.T) {
 	p.await("the live state", state+`.startsWith('live')`)
 	before := time.Now().Unix() - 2 // the UI's estimate of the server's clock can be slightly behind
 	p.click("button", "Share")
-	p.click(".share label", "Lock time range")
-	p.await("a link that ends now", fmt.Sprintf(`new URL(document.querySelector('.share input').value).searchParams.get('end') >= %d`, before))
+	p.click(".share-link label", "Lock time range")
+	p.await("a link that ends now", fmt.Sprintf(`new URL(document.querySelector('.share-link input').value).searchParams.get('end') >= %d`, before))
 	p.click("button", "Share")
 
 	p.click(`[aria-label="Menu for Own range"]`, "")

@@ -8,6 +8,7 @@ import { Changed } from './changed'
 import { serverNow } from './clock'
 import { Colours } from './colours'
 import { downloadCSV, selector, timeTable } from './csv'
+import { Menu } from './dashboards/menu'
 import { SaveView } from './dashboards/save'
 import { VariableNames } from './editorprops'
 import { useVariant } from './embedded'
@@ -30,6 +31,7 @@ import { QueryHistory, remember } from './queryhistory'
 import { InRuleView, useServer, ViewNote } from './ruleview'
 import { isRange, Samples } from './samples'
 import { useSession } from './session'
+import { ShareLink } from './sharelink'
 import { anchoredEnd, chosenStep, useGrowth, zoomed } from './span'
 import { StepSelect } from './stepselect'
 import { unitOfBuckets } from './suggest'
@@ -94,15 +96,6 @@ function Contents(): JSX.Element {
     queries.close()
     earlier.close()
   }, [])
-  useEffect(() => {
-    const key = (e: KeyboardEvent): void => {
-      if (e.key !== '/' || e.ctrlKey || e.metaKey || e.altKey || (e.target as HTMLElement).matches('input, select, textarea, [contenteditable=true]')) return
-      e.preventDefault()
-      document.querySelector<HTMLElement>('.editor :is(textarea, .cm-content)')?.focus()
-    }
-    addEventListener('keydown', key)
-    return () => removeEventListener('keydown', key)
-  }, [])
   useLayoutEffect(() => { // not after the next paint: it asks the server
     queries.pinned = earlier.pinned = alertSeries(view.picked)
     queries.show(stepped, view, step, { extremes: true, statistics: true, until })
@@ -128,6 +121,7 @@ function Contents(): JSX.Element {
   const empty = view.queries.every(q => q.trim() === '')
   const graphed = !empty && view.show !== 'table'
   const [history, showHistory] = useState(false)
+  const [allTools, showAllTools] = useState(false) // on a phone
 
   const change = (i: number, query: string, typing = false): void => {
     if (typing && query === view.queries[i]) return
@@ -158,7 +152,10 @@ function Contents(): JSX.Element {
       {!empty && <SaveView view={view} />}
       {rows.length > 0 && <button class="quiet" onClick={() => downloadCSV('Explore', timeTable(frame.times, rows.map(r => ({ name: selector(r.labels) || (view.queries[r.query] ?? ''), values: r.values }))))}>Download CSV</button>}
       {!empty && <CreateAlert queries={forRules} />}
-      {!empty && view.end !== null && <button class="quiet" aria-pressed={view.changes} title="List other metrics that changed significantly in this time range" onClick={() => show({ ...view, changes: !view.changes })}>What else changed?</button>}
+      {!empty && view.end !== null && <button class="quiet find-changes" aria-pressed={view.changes} title="List other metrics that changed significantly in this time range" onClick={() => show({ ...view, changes: !view.changes })}>What else changed?</button>}
+      {!empty && <Menu stays text="Share">{() =>
+        <ShareLink label="Link to this view" span={view} staleSince={() => queries.old ? frame.end : 0} addressWith={span => linkTo({ ...view, ...span })} />}</Menu>}
+      {!empty && <button class="quiet more" aria-expanded={allTools} onClick={() => showAllTools(!allTools)}>{allTools ? 'Less' : 'More'}</button>}
       {!empty && <span class="tabs" role="group" aria-label="View">
         {tabs.filter(([tab]) => tab !== 'heatmap' || tab === view.show || heats(frame)).map(([tab, name]) => <button key={tab} aria-pressed={view.show === tab} onClick={() => show({ ...view, show: tab })}>{name}</button>)}
       </span>}

@@ -1,13 +1,12 @@
-import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go } from '../address'
-import { serverNow } from '../clock'
 import { download } from '../download'
 import { useVariant } from '../embedded'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
-import { pausedAt, putSpan, type Span } from '../span'
-import { Check } from './fields'
+import { ShareLink } from '../sharelink'
+import { putSpan, type Span } from '../span'
 import { Menu } from './menu'
 import { pathOf } from './owner'
 
@@ -21,29 +20,18 @@ export function Share({ id, team, span, staleSince }: { id: string, team: string
     server.file(pathOf(id, team, { format })).then(file => download(name, file), (e: unknown) => fail(errorMessage(e)))
   }
   return <Menu stays text="Share">{() => <>
-    <ShareLink span={span} staleSince={staleSince} />
+    <ShareLink label="Link to this dashboard" span={span} staleSince={staleSince} addressWith={addressWith} />
     <button onClick={() => save('yaml', `${id}.yaml`)}>Export YAML</button>
     {!embedded && <button onClick={() => save('grafana', `${id}.json`)}>Export for Grafana</button>}
     {error !== '' && <p class="error" role="alert">{error}</p>}
   </>}</Menu>
 }
 
-function ShareLink({ span, staleSince }: { span: Span, staleSince: () => number }): JSX.Element {
-  const [end, setEnd] = useState<number | null>(null)
-  const [copied, setCopied] = useState({ url: '', text: '' })
-  const field = useRef<HTMLInputElement>(null)
+/** Returns the address of the current dashboard, with another time range if one is given. */
+function addressWith(span: Span | null): string {
   const p = new URLSearchParams(location.search)
-  if (end !== null) putSpan(p, pausedAt(span, end))
-  const url = `${location.origin}${base}dashboards?${p.toString()}`
-  const copy = async (): Promise<void> => {
-    field.current?.select()
-    await navigator.clipboard.writeText(url) // unavailable without HTTPS
-  }
-  return <div class="edit share">
-    <input ref={field} readOnly aria-label="Link to this dashboard" size={32} value={url} onFocus={e => e.currentTarget.select()} />
-    {span.end === null && <Check label="Lock time range" value={end !== null} set={on => setEnd(on ? Math.floor(staleSince() || serverNow()) : null)} />}
-    <button onClick={() => void copy().then(() => setCopied({ url, text: 'Copied' }), () => setCopied({ url, text: 'Press Ctrl-C to copy' }))}>{copied.url === url ? copied.text : 'Copy link'}</button>
-  </div>
+  if (span) putSpan(p, span)
+  return `dashboards?${p.toString()}`
 }
 
 /** The link that leaves kiosk mode, as does Escape. The style sheet hides the controls while it is on the page. */
