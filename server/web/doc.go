@@ -1,5 +1,5 @@
-// Package web serves the web UI: the Explore, Metrics, Dashboards, Alerts, Targets and Cluster views
-// and the manual.
+// Package web serves the web UI: the Overview, Explore, Metrics, Dashboards, Alerts, Targets and
+// Cluster views and the manual.
 //
 // The UI is written in TypeScript, in the src directory. `make web` builds it into dist, which is
 // committed and embedded, so `go install` does not require Node. `make web-check` runs the type

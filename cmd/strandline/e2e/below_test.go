@@ -48,11 +48,13 @@ func TestPageBelowAPath(t *testing.T) {
 	for below, first := range map[string]string{"/taken/off": "/taken/off/", "/kept": "/kept"} {
 		p.open(proxy.URL + first)
 		p.signIn("read", "pw")
-		p.await("the editor", `document.activeElement.matches('.cm-content') && location.pathname === '`+below+`/'`)
+		p.awaitText(`[aria-label="Send data"]`, proxy.URL+below+"/api/v1/write")
+		p.fill("/")
+		p.await("the editor", `document.activeElement.matches('.cm-content') && location.pathname === '`+below+`/graph'`)
 		p.enter("vector(7)")
 		p.await("live data below "+below, shown+` && location.pathname === '`+below+`/graph'`)
 		p.read(`document.querySelector('.brand').click()`)
-		p.await("the start below "+below, `document.querySelector('.start') !== null && location.pathname === '`+below+`/'`)
+		p.await("the overview below "+below, `document.querySelector('.overview') !== null && location.pathname === '`+below+`/'`)
 		if got := p.status("GET", "status/buildinfo"); got != "200" {
 			t.Errorf("below %s: got %s", below, got)
 		}

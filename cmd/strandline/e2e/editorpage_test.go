@@ -29,7 +29,7 @@ func TestPageTypingBeforeEditorLoads(t *testing.T) {
 		return mux
 	})
 	p := newTab(t)
-	p.open(base)
+	p.open(base + "/graph")
 	p.await("the plain text field", `document.activeElement.matches('.editor textarea')`)
 	p.enter("vector(7)")
 	p.awaitText(".legend td", "7")

@@ -45,6 +45,9 @@ func TestExampleService(t *testing.T) {
 	p.open(ui + "/alerts")
 	p.awaitText(".row.alert", "RequestsFailing", "firing")
 
+	p.open(ui + "/")
+	p.awaitText(".overview", "RequestsFailing", "Requests per second", "Healthy")
+
 	p.open(ui + "/dashboards?id=service")
 	p.awaitText("main", "Requests per second", "p99")
 	p.click(".title button", "Edit")

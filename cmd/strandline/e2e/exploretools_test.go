@@ -110,7 +110,7 @@ func checkCurrentValues(p *tab, base string) {
 }
 
 func checkEnter(p *tab, base string) {
-	p.open(base)
+	p.open(base + "/graph")
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
 	for i, c := range []struct{ query, want string }{{"sum(up)", "3"}, {"sum(up) * 21", "63"}, {"up", "checkout"}} {
 		if i > 0 {

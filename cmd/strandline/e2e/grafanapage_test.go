@@ -140,7 +140,7 @@ func TestPageDottedNamesAndEvents(t *testing.T) {
 	t.Parallel()
 	s := serveHosts(t)
 	p := newTab(t)
-	p.open(s.base)
+	p.open(s.base + "/graph")
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
 	p.acceptCompletion("sum by (my.l", "my.label")
 	p.acceptCompletion(") (my.dot", "my.dotted.metric")

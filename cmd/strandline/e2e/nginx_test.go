@@ -97,6 +97,7 @@ func TestPageAsEditorBehindNginx(t *testing.T) {
 	send(30, 20, "shop-prod")
 	send(30, 500, "bank")
 	step("explore and live", func() {
+		p.click(".query-box", "")
 		p.await("the query editor", `document.activeElement.matches('.cm-content')`)
 		p.enter("sum(queue)")
 		p.await("the team's sum", state+` === 'live' && document.querySelector('.legend tbody td').innerText === '20'`)

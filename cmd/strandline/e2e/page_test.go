@@ -68,7 +68,7 @@ func TestPage(t *testing.T) {
 	write(42, time.Minute)
 
 	p := newTab(t)
-	p.open(base)
+	p.open(base + "/graph")
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
 	const offered = `document.querySelector('.cm-tooltip-autocomplete')?.innerText ?? ''`
 	p.fill("hrm")
@@ -164,6 +164,11 @@ func TestPageLinks(t *testing.T) {
 	serveAt(t, addr, dir, args...)
 	p.read(`document.querySelector('.state').click()`)
 	p.await("a new connection", rows+` === 2 && `+state+` === 'live'`)
+	p.click(".tools button", "Share")
+	p.click(".share-link label", "Lock time range")
+	p.await("a link with a fixed range", `document.querySelector('.share-link input').value.includes('g0.end_input=')`)
+	p.awaitReload(func() { p.open(p.read(`document.querySelector('.share-link input').value`)) })
+	p.await("the shared view", rows+` === 2 && `+state+`.startsWith('paused')`)
 	if got := p.read(`faults.join()`); got != "" {
 		t.Errorf("the page did what it must not: %s", got)
 	}
@@ -277,7 +282,7 @@ func TestPageFind(t *testing.T) {
 	s := servePage(t, t.TempDir(), "--self-scrape-interval=1s")
 	p := newTab(t)
 	p.open(s.base)
-	p.await("the editor", `document.activeElement.matches('.cm-content')`)
+	p.awaitText(".overview", "Send data")
 	for _, x := range []struct{ typed, kind, there string }{
 		{"gorout", "Metric", `location.search === '?metric=go_goroutines' && document.querySelector('.metric h1').innerText === 'go_goroutines'`},
 		{"min-free", "Setting", `location.search.startsWith('?page=configuration') && document.querySelector('.markdown').innerText.includes('min-free-bytes')`},

@@ -32,7 +32,7 @@ func TestPageCost(t *testing.T) {
 	t.Run("viewers", manyViewers)
 }
 
-// firstView measures the first page load with an empty cache.
+// firstView measures the first load of Explore with an empty cache.
 func firstView(t *testing.T) {
 	s := serve(t, t.TempDir())
 	p := newSignedOutTab(t)
@@ -41,7 +41,7 @@ func firstView(t *testing.T) {
 	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `new MutationObserver((_, observer) => {
 		if (document.querySelector('.cm-content')) { window.hasEditor = performance.now(); observer.disconnect() }
 	}).observe(document, {childList: true, subtree: true})`})
-	p.open(s.base)
+	p.open(s.base + "/graph")
 	time.Sleep(2 * time.Second)
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
 	p.await("the first paint", `performance.getEntriesByName('first-contentful-paint').length === 1`)

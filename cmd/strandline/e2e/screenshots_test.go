@@ -23,7 +23,8 @@ var screenshots = flag.String("screenshots", "", "the folder that TestScreenshot
 
 // views are what TestScreenshots takes: an address, and what is true once all is there.
 var views = []struct{ name, path, ready string }{
-	{"start", "", `document.querySelector('.start') !== null`},
+	{"overview", "", `document.querySelector('.card .u-over') !== null && document.querySelector('.board-preview') !== null`},
+	{"start", "graph", `document.querySelector('.start') !== null`},
 	{"explore", "graph?g0.expr=sum%20by%20(service)%20(rate(http_requests_total%5B5m%5D))&g0.range_input=1h", `document.querySelectorAll('.legend tbody tr').length === 5 && ` + state + ` === 'live'`},
 	{"before", "graph?g0.expr=sum%20by%20(service)%20(rate(http_requests_total%5B5m%5D))&g0.range_input=30m&before=1h", `document.querySelectorAll('.legend tbody tr').length === 5 && !document.querySelector('.legend').innerText.includes('–')`},
 	{"incident", "graph?g0.expr=sum%20by%20(service)%20(rate(http_requests_total%5B5m%5D))%20%3E%20150&g0.tab=1&since={an hour ago}", `document.querySelectorAll('.events tbody tr').length > 2 && document.querySelectorAll('.legend tbody tr').length === 5`},
@@ -43,7 +44,7 @@ var views = []struct{ name, path, ready string }{
 	{"panel", "dashboards?id=shop&panel=1.0", `document.querySelectorAll('.key li').length === 5`},
 	{"annotations", "dashboards?id=shop&annotation=Alerts&range=3h", `document.querySelector('.annotations .events') !== null || document.querySelector('.annotations [aria-expanded=false]')?.click()`},
 	{"kiosk", "dashboards?id=shop&kiosk", `document.querySelectorAll('.panel b').length > 8 && ` + state + ` === 'live'`},
-	{"share", "dashboards?id=shop", `document.querySelector('.share') !== null || document.querySelector('.acts-of-board [aria-expanded=false]')?.click()`},
+	{"share", "dashboards?id=shop", `document.querySelector('.share-link') !== null || document.querySelector('.acts-of-board [aria-expanded=false]')?.click()`},
 	{"visualizations", "dashboards?id=visualizations", `document.querySelectorAll('.tabular tbody tr').length === 5 && document.querySelector('.periods i') !== null`},
 	{"manual", "manual?page=queries", `document.querySelector('.markdown') !== null`},
 	{"alerts", "alerts", `document.querySelectorAll('.row').length > 2 && document.querySelectorAll('.strip path:last-child[d^=M]').length > 0`},

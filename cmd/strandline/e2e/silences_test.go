@@ -257,18 +257,19 @@ func checkEditAlert(p *tab, s *strandline) {
 // checkFirstAlert creates an alert from the start page with at most ten actions, and requires that Alertmanager receives it.
 func checkFirstAlert(p *tab, s *strandline, managerURL string) {
 	p.open(s.base + "/")
+	p.click(".query-box", "") // 1
 	p.await("the query editor", `document.activeElement.matches('.cm-content, textarea')`)
-	p.enter("queue") // 1
+	p.enter("queue") // 2
 	p.awaitText(".legend", "pod")
-	p.click(".tools button", "Create alert") // 2
+	p.click(".tools button", "Create alert") // 3
 	p.await("the threshold field", `document.activeElement.name === 'threshold'`)
-	p.fill("25")                                  // 3
-	p.click(".rule-form label", "Pending period") // 4
+	p.fill("25")                                  // 4
+	p.click(".rule-form label", "Pending period") // 5
 	p.ctrlKey("a")
-	p.fill("0s")                              // 5
-	p.click(".rule-form label", "Alert name") // 6
-	p.fill("Busy")                            // 7
-	p.press("Enter", 13, "\r")                // 8
+	p.fill("0s")                              // 6
+	p.click(".rule-form label", "Alert name") // 7
+	p.fill("Busy")                            // 8
+	p.press("Enter", 13, "\r")                // 9
 	p.awaitText(".rule-form", "Saved Busy")
 	await(p.t, "the alert in Alertmanager", func() error {
 		text, err := get(p.t.Context(), managerURL+"/api/v2/alerts?filter=alertname=Busy")

@@ -119,7 +119,7 @@ func TestPageForTeam(t *testing.T) {
 
 	for view, want := range map[string]string{
 		"/graph?g0.expr=queue": "shop", "/browse?show=size": "queue", "/alerts?show=rules": "QueueFull", "/alerts?show=objectives": "No SLOs",
-		"/targets": "1 of 1 target up", "/cluster": "Top queries",
+		"/targets": "1 of 1 target up", "/cluster": "Top queries", "/": "What else changed?",
 	} {
 		p.open(base + view)
 		p.awaitText("main", want)

@@ -1,4 +1,5 @@
-import { useLayoutEffect, useState } from 'preact/hooks'
+import { createContext } from 'preact'
+import { useContext, useLayoutEffect, useState } from 'preact/hooks'
 
 /** The path that the server's own begins with, such as / or /metrics-db/ behind a proxy. */
 export const base = new URL('..', import.meta.url).pathname
@@ -28,6 +29,9 @@ export function unzoom(): boolean {
   return true
 }
 
+/** Replaces the address for a part of another view, such as the panels of a dashboard on the overview. Their controls then open that view. */
+export const AddressOf = createContext<URL | null>(null)
+
 /** The address without the base, such as graph?g0.expr=up; a view is what its address says. */
 export function useAddress(): URL {
   const read = (): URL => new URL(location.pathname.slice(base.length) + location.search, 'http://page')
@@ -38,7 +42,7 @@ export function useAddress(): URL {
     f() // a child may have led on already
     return () => void moved.delete(f)
   }, [])
-  return url
+  return useContext(AddressOf) ?? url
 }
 
 /** Has clicks on links within the page change the view, not load the page anew. */

@@ -10,6 +10,7 @@ import { useLazy } from './lazy'
 import { Page } from './page'
 import { placeOf, type PlaceName } from './places'
 import { preferences } from './preferences'
+import { useQueryShortcut } from './queryshortcut'
 import { Changed } from './bar'
 import { SessionOf, useSession, type Session } from './session'
 import { withOwnTimes } from './timelink'
@@ -18,6 +19,7 @@ type Loader = () => Promise<ComponentType>
 
 /** Loads each view on first use. Explore has no loader because it is part of the main bundle. */
 const loaders: Record<PlaceName, Loader | null> = {
+  Overview: async () => (await import('./overview/overview')).Overview,
   Explore: null,
   Metrics: async () => (await import('./browse/browse')).Browse,
   Dashboards: async () => (await import('./dashboards/dashboards')).Dashboards,
@@ -36,7 +38,8 @@ export function App({ session }: { session: Session }): JSX.Element {
     document.addEventListener('click', follow)
     return () => document.removeEventListener('click', follow)
   }, [])
-  const name = placeOf(url.pathname)?.name ?? 'Explore'
+  const name = placeOf(url)?.name ?? 'Explore'
+  useQueryShortcut(name)
   const { loaded, failed } = useLazy(loaders[name]) // outside SignInGate, so that it loads concurrently with the session
   const View = name === 'Explore' ? Explore : loaded
   return <SessionOf value={session}>
@@ -53,7 +56,7 @@ function SignInGate({ children }: { children: ComponentChildren }): JSX.Element 
   const session = useSession()
   const url = useAddress()
   const now = Math.floor(serverNow()) // the server's clock is known once the session has been entered
-  const target = session.entered ? alertPageOf(url, now) ?? withOwnTimes(url, placeOf(url.pathname)?.name === 'Explore', now) : null
+  const target = session.entered ? alertPageOf(url, now) ?? withOwnTimes(url, placeOf(url)?.name === 'Explore', now) : null
   useLayoutEffect(() => {
     if (target !== null) go(target, 'replace')
   }, [target])

@@ -21,11 +21,11 @@ export const Changed = createContext<(p: Preferences) => void>(() => undefined)
 
 /** The bar on top: places, range, and whether the data is live. */
 export function Bar({ time }: { time?: Time }): JSX.Element {
-  const here = placeOf(useAddress().pathname)
+  const here = placeOf(useAddress())
   const { scoped } = useSession()
   return <header>
     <a class="brand" href={base}>Strandline</a>
-    <nav>{places.filter(p => !p.inFooter).map(p => <a key={p.path} href={base + p.path} aria-current={p === here ? 'page' : undefined}>{nameOf(p, scoped)}{p.badge && <p.badge />}</a>)}</nav>
+    <nav>{places.filter(p => !p.inFooter).map(p => <a key={p.path} href={base + p.path} aria-current={p === here ? 'page' : undefined}>{p.name === 'Overview' ? <Home /> : nameOf(p, scoped)}{p.badge && <p.badge />}</a>)}</nav>
     <span class="room" />
     <TeamPicker />
     <FindButton />
@@ -33,6 +33,14 @@ export function Bar({ time }: { time?: Time }): JSX.Element {
     {time && <LiveStatus {...time} />}
     <PreferenceButtons />
   </header>
+}
+
+/** The label of the overview. A phone has space only for its icon. */
+function Home(): JSX.Element {
+  return <span class="home">
+    <svg viewBox="0 0 16 16" width="16" height="16" aria-hidden="true"><path d="M2 7l6-5 6 5v7h-4v-4H6v4H2z" /></svg>
+    <span>Overview</span>
+  </span>
 }
 
 /** Lets an admin or a member of several teams choose one. An admin's new tabs start with all teams, so that they can open any notification. */

@@ -1,7 +1,7 @@
 import type { ComponentType } from 'preact'
 import { Firing } from './firing'
 
-export type PlaceName = 'Explore' | 'Metrics' | 'Dashboards' | 'Alerts' | 'Targets' | 'Cluster' | 'Manual'
+export type PlaceName = 'Overview' | 'Explore' | 'Metrics' | 'Dashboards' | 'Alerts' | 'Targets' | 'Cluster' | 'Manual'
 
 /** A top-level view of the UI. Views import the navigation bar, so app.tsx, not this file, maps them to components. */
 export interface Place {
@@ -15,7 +15,8 @@ export interface Place {
 
 /** The server must serve the UI at the same paths: see IsView in web.go. */
 export const places: Place[] = [
-  { path: '', aliases: ['graph', 'query'], name: 'Explore' },
+  { path: '', name: 'Overview' },
+  { path: 'graph', aliases: ['query'], name: 'Explore' },
   { path: 'browse', aliases: ['tsdb-status'], name: 'Metrics' },
   { path: 'dashboards', name: 'Dashboards' },
   { path: 'alerts', aliases: ['rules'], name: 'Alerts', badge: Firing },
@@ -26,7 +27,9 @@ export const places: Place[] = [
 
 export const nameOf = (p: Place, scoped: boolean): string => scoped ? p.scopedName ?? p.name : p.name
 
-export const placeOf = (path: string): Place | undefined => {
-  const name = path.replace(/^\//, '')
+/** Returns the view that an address selects. The root with the parameters of a query selects Explore, as it did in version 0.7.0. */
+export function placeOf({ pathname, searchParams }: URL): Place | undefined {
+  const hasQuery = [...searchParams.keys()].some(key => key.startsWith('g0.'))
+  const name = pathname === '/' && hasQuery ? 'graph' : pathname.slice(1)
   return places.find(p => p.path === name || p.aliases?.includes(name))
 }

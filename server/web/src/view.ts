@@ -50,7 +50,7 @@ export function parseView(p: URLSearchParams): View {
 /** The address of a view, which Prometheus' page understands too. */
 export function linkTo(v: View): string {
   const from = fromParameter(v)
-  if (v.queries.every(q => q === '') && !from && v.end === null && v.range === 900 && v.show === 'graph') return ''
+  if (v.queries.every(q => q === '') && !from && v.end === null && v.range === 900 && v.show === 'graph') return 'graph'
   const p = new URLSearchParams()
   v.queries.forEach((q, i) => {
     p.set(`g${i}.expr`, q)

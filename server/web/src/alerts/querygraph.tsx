@@ -28,6 +28,7 @@ interface Props {
   limitsLabel?: string
   shownWarnings?: string[] // the page shows these elsewhere
   names?: string[] // of the queries, if each returns one series; they replace the legend
+  hideLegend?: boolean
 }
 
 const shadeColor = 'rgba(230, 70, 60, 0.16)' // visible on the backgrounds of both themes
@@ -48,7 +49,7 @@ function shade(u: uPlot, periods: Period[]): void {
 }
 
 /** The graph of Explore with its tooltip and legend, for queries that a page specifies. Its buttons would submit an enclosing form. */
-export function QueryGraph({ queries: texts, limits, span, go, series, periods = [], periodsLabel = 'Firing', limitsLabel = 'Threshold', shownWarnings = [], names }: Props): JSX.Element {
+export function QueryGraph({ queries: texts, limits, span, go, series, periods = [], periodsLabel = 'Firing', limitsLabel = 'Threshold', shownWarnings = [], names, hideLegend = false }: Props): JSX.Element {
   const session = useSession()
   const server = useServer()
   const [, redraw] = useState(0)
@@ -97,6 +98,6 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
       {periods.length > 0 && <li><svg width="20" height="12" aria-hidden="true"><rect width="20" height="12" fill={shadeColor} /></svg> {periodsLabel}</li>}
     </ul>}
     {span.end === null && <Age at={queries.valuesTime()} />}
-    {!names && <Legend live={span.end === null} frame={frame} queries={texts} slots={slots} picked={picked} pointed={pointed?.index ?? null} before="" choose={choose} />}
+    {!names && !hideLegend && <Legend live={span.end === null} frame={frame} queries={texts} slots={slots} picked={picked} pointed={pointed?.index ?? null} before="" choose={choose} />}
   </div>
 }

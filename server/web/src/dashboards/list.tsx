@@ -55,7 +55,7 @@ export function List(): JSX.Element {
       {tag !== '' && <a class="tag" href={base + link('tag', '')} title="Clear the tag filter">{tag} ×</a>}
     </div>
     {error !== '' && !session.denied && <p class="error" role="alert">{error}</p>}
-    {all?.length === 0 && <p>No dashboards yet. Add a graph from <a href={base}>Explore</a>, or drop a YAML or Grafana JSON file here.</p>}
+    {all?.length === 0 && <p>No dashboards yet. Add a graph from <a href={`${base}graph`}>Explore</a>, or drop a YAML or Grafana JSON file here.</p>}
     {all && all.length > 0 && found.length === 0 && <p class="note">No dashboards match the search. <a href={`${base}dashboards`}>Show all {all.length}</a></p>}
     <ul class="dashboards">{found.map(e => <li key={`${e.source} ${e.id} ${e.team ?? ''}`}>
       <div>{e.error === undefined ? <a href={base + addressOf(e, session)}>{e.title}</a> : <b>{e.title || e.id}</b>}
