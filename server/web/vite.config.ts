@@ -23,6 +23,12 @@ function browserClient(): Plugin {
   }
 }
 
+/**
+ * The views that are loaded on demand share most of their code, and compress better as one script than as thirty. The editor and
+ * the Markdown renderer have large dependencies, so they remain separate.
+ */
+const isView = (id: string): boolean => id.includes('/src/') && !id.includes('/node_modules/') && !/\/(codemirror|complete|markdown|reader)\.tsx?$/.test(id)
+
 // The build output is committed and embedded by the Go package in this directory. Assets must not be
 // inlined, because the Content-Security-Policy forbids it.
 export default defineConfig({
@@ -34,6 +40,16 @@ export default defineConfig({
     modulePreload: { polyfill: false },
     license: { fileName: 'licences.txt' },
     chunkSizeWarningLimit: 1000,
+    rolldownOptions: {
+      output: {
+        codeSplitting: {
+          groups: [
+            { name: 'index', tags: ['$initial'], priority: 1 },
+            { name: 'views', test: isView, includeDependenciesRecursively: false },
+          ],
+        },
+      },
+    },
   },
   // codemirror-promql imports directories, which Node cannot resolve without Vite.
   test: { isolate: false, setupFiles: 'src/testsetup.ts', maxWorkers: 1, testTimeout: 60_000, server: { deps: { inline: ['@prometheus-io/codemirror-promql'] } } },

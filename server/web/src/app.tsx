@@ -17,7 +17,7 @@ import { withOwnTimes } from './timelink'
 
 type Loader = () => Promise<ComponentType>
 
-/** Loads each view on first use. Explore has no loader because it is part of the main bundle. */
+/** Loads the views on first use, in one script: see vite.config.ts. Explore has no loader because it is part of the main bundle. */
 const loaders: Record<PlaceName, Loader | null> = {
   Overview: async () => (await import('./overview/overview')).Overview,
   Explore: null,
