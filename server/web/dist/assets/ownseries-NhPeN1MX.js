@@ -1,1 +1,0 @@
-import{an as e,sn as t,zt as n}from"./index-BjfvlOJG.js";function r(n=!0){let{full:r,embedded:i}=e(),{data:a,error:o}=t(n&&r?`status/own_series`:``,{},6e4);return a??(!n||i||o!==``?[]:null)}function i(){let e=r();return e?.length===0?`job="strandline"`:e?.map(e=>n(e.name,e.type,e.value)).join(`,`)??``}export{i as n,r as t};
