@@ -60,7 +60,8 @@ func TestPageOverview(t *testing.T) {
 	send("queue_bytes", "shop", 2048)
 	p.awaitText(".card", "QueueFull", "The queue of shop is full", "2 KiB > 1 KiB", "Threshold")
 	p.await("the panel with only the team's series", `document.querySelector('.board-preview .panel b').innerText === '2 KiB'`)
-	require.NotRegexp(t, "bank|Send data|down", p.read(`document.body.innerText`))
+	p.await("no advice for an empty scope", `document.querySelector('[aria-label="Send data"]') === null`)
+	require.NotRegexp(t, "bank|down", p.read(`document.body.innerText`))
 	require.Empty(t, p.read(`faults.join() + `+refusedRequests))
 
 	send("up", "shop", 0)

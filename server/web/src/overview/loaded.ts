@@ -6,7 +6,7 @@ import type { Span } from '../span'
 import type { Period } from './cost'
 
 const retryPause = 10_000 // ms
-const backoff = 20 // minimum pause, as a multiple of the time that loading took
+const backoff = 4 // minimum pause, as a multiple of the time that loading took
 
 interface Loader<T> {
   load: (period: Period, signal: AbortSignal) => Promise<T>
