@@ -189,6 +189,7 @@ type row struct {
 	Measure          string
 	Values           []*float64
 	FromPeers        bool   `json:"before_from_peers"`
+	BeforeUnknown    bool   `json:"before_unknown"`
 	RampEnd          string `json:"ramp_end"`
 	NewTargetMetrics int    `json:"new_target_metrics"`
 }

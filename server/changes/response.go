@@ -20,7 +20,6 @@ type Change struct {
 	Metric labels.Labels `json:"metric"`
 	// Before and During are the averages in the baseline and in the time range. If series appeared or ended,
 	// they can be the usual and the most unusual number of series. For a ramp, they are its first and its last value.
-	// Before is null in the response if the series is new.
 	Before float64 `json:"before"`
 	During float64 `json:"during"`
 	// Rate reports whether Before and During are rates per second.
@@ -33,12 +32,12 @@ type Change struct {
 
 type row struct {
 	Change
-	// Before replaces that of Change, so that it can be null.
-	Before  *float64    `json:"before"`
 	Measure measure     `json:"measure"`
 	Values  []stepValue `json:"values"`
 	// FromPeers reports that the series is new, and that Before is the average of its peers.
 	FromPeers bool `json:"before_from_peers,omitempty"`
+	// BeforeUnknown reports that the series is new and has no peers. Before is then 0, because clients expect a number.
+	BeforeUnknown bool `json:"before_unknown,omitempty"`
 	// RampEnd reports that the series rose or fell steadily from Before to During, and how that ended.
 	RampEnd rampEnd `json:"ramp_end,omitempty"`
 	// NewTargetMetrics reports that the row represents the new targets of a job, and that many of their metrics.
@@ -90,8 +89,9 @@ func (s *search) response(limit int) *response {
 	for _, f := range s.ranking.top(limit) {
 		r := row{Measure: f.measure, FromPeers: f.isFromPeers, RampEnd: f.rampEnd, NewTargetMetrics: f.newMetrics, Values: make([]stepValue, g.size())}
 		r.Change = Change{Metric: model.KeyLabels(f.key), During: f.during, Rate: f.measure == measureRate, Strength: 100 * f.score, Series: f.series}
-		if !math.IsNaN(f.before) {
-			r.Before = &f.before
+		r.BeforeUnknown = math.IsNaN(f.before)
+		if !r.BeforeUnknown {
+			r.Before = f.before
 		}
 
 		for i := range r.Values {

@@ -39,8 +39,8 @@ func TestNewTargetsHaveOneRowPerJob(t *testing.T) {
 		for _, c := range res.Data.Changes[1:] {
 			require.GreaterOrEqual(t, c.NewTargetMetrics, 10, "%v", res)
 			require.Equal(t, "series", c.Measure)
+			require.Equal(t, c.Before == 0, c.BeforeUnknown, "%v", res)
 		}
-		require.NotContains(t, res.body, `"before":0`)
 	}
 }
 
@@ -78,8 +78,8 @@ func TestNewCounterHasNoEarlierValues(t *testing.T) {
 	d.counter(`x_total{code="500"}`, 0, lasting(math.NaN(), 80))
 
 	for _, res := range []response{find(t, d, selection()), findMatching(t, d, "x_total")} {
-		require.Contains(t, res.body, `"before":null`)
-		require.NotContains(t, res.body, `"before":0`)
+		require.True(t, res.Data.Changes[0].BeforeUnknown)
+		require.Contains(t, res.body, `"before":0`, "clients of 0.7.0 expect a number")
 		require.Equal(t, make([]*float64, 48), res.Data.Changes[0].Values[:48])
 	}
 }

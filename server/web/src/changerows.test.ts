@@ -21,7 +21,7 @@ test('the level of peers is not shown as that of a new series', () => {
 })
 
 test('a value that was never measured is not shown as 0', () => {
-  expect(formatBefore({ ...row('x', 'rate'), before: null })).toBe('new')
+  expect(formatBefore({ ...row('x', 'rate'), before: 0, before_unknown: true })).toBe('new')
 })
 
 test('ramps and new targets have a remark', () => {

@@ -9,13 +9,14 @@ const rampEnds = { limit: 'toward its limit', plateau: 'and then stopped', rever
 /** A row of /api/v1/changes. A node of release 0.6.0 omits measure and values. */
 export interface Change {
   metric: Labels
-  before: number | null // null if the series is new
+  before: number
   during: number
   rate: boolean
   series: number
   measure?: 'value' | 'rate' | 'average' | 'age' | 'series'
   values?: (number | null)[]
   before_from_peers?: boolean // the series is new, and before is the average of its peers
+  before_unknown?: boolean // the series is new, and before was not measured
   ramp_end?: keyof typeof rampEnds // before and during are the two ends of a steady rise or fall
   new_target_metrics?: number // the row represents the new targets of a job
 }
@@ -44,7 +45,7 @@ export function queryOf({ metric, rate, measure }: Change): string {
 /** Formats the value before or during the change, with its unit. */
 export function formatValue(c: Change, value: number): string {
   if (c.measure === 'series') return plural(value, 'series', 'series')
-  const gap = gapsIn([c.before ?? c.during, c.during])(value)
+  const gap = gapsIn([c.before, c.during])(value)
   if (c.measure === 'age') return `${short(value, 'seconds', undefined, gap)} ago`
   const unit = unitOfSeries(c.metric, '')
   if (!c.rate) return short(value, unit, undefined, gap) + (c.measure === 'average' ? ' avg' : '')
@@ -53,14 +54,14 @@ export function formatValue(c: Change, value: number): string {
 
 /** Formats the value before the change. A new series has none of its own. */
 export function formatBefore(c: Change): string {
-  if (c.before === null) return 'new'
+  if (c.before_unknown === true) return 'new'
   return c.before_from_peers === true ? `new (peers: ${formatValue(c, c.before)})` : formatValue(c, c.before)
 }
 
 /** Explains a row whose numbers are not the averages of one series, or returns ''. */
 export function remarkOf(c: Change): string {
   if (c.new_target_metrics !== undefined) return `Newly scraped in this job, with ${plural(c.new_target_metrics, 'metric')}`
-  if (c.ramp_end === undefined || c.before === null) return ''
+  if (c.ramp_end === undefined) return ''
   return `${c.during > c.before ? 'Rose' : 'Fell'} steadily ${rampEnds[c.ramp_end]}`
 }
 
