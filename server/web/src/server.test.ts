@@ -28,3 +28,18 @@ test('the path of label values escapes a name that is not a plain path segment',
   expect(labelValuesPath('app.kubernetes.io/part_of')).toBe('label/U__app_2e_kubernetes_2e_io_2f_part__of/values')
   expect(labelValuesPath('U__😀')).toBe('label/U__U_____1f600_/values')
 })
+
+test('a read that exceeds a quota is repeated, but a sign-in is not', async () => {
+  const rejection = (): Response => new Response('{"status":"error","error":"retry later"}', { status: 429 })
+  vi.useFakeTimers({ toFake: ['setTimeout'] })
+  vi.stubGlobal('location', { search: '?team=' })
+  vi.stubGlobal('fetch', vi.fn()
+    .mockResolvedValueOnce(rejection())
+    .mockResolvedValueOnce(rejection())
+    .mockResolvedValueOnce(new Response('{"status":"success","data":["job"]}')))
+  await expect(new Server().signIn({ name: 'a', secret: 'b' })).rejects.toThrow('retry later')
+
+  const labels = new Server().ask('labels', {}, new AbortController().signal)
+  await vi.advanceTimersByTimeAsync(1500)
+  expect(await labels).toEqual(['job'])
+})

@@ -1,4 +1,5 @@
 import { base } from './address'
+import { withinQuota } from './client/wait'
 import { clock } from './clock'
 import { storedTeam } from './team'
 
@@ -123,7 +124,8 @@ export class Server {
 
   private async send(path: string, init: RequestInit): Promise<Envelope> {
     const sent = Date.now()
-    const res = await this.request(path, init)
+    const request = (): Promise<Response> => this.request(path, init)
+    const res = await (init.signal ? withinQuota(request, init.signal) : request()) // only reads can be canceled
     let answer: Envelope
     try {
       answer = await res.json() as Envelope

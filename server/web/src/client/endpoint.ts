@@ -1,5 +1,6 @@
 import { diagnosisTimeout, openSocket, type Diagnosis } from './connection'
 import type { Clock } from './time'
+import { withinQuota } from './wait'
 
 /** A response of the Prometheus HTTP API. */
 interface Envelope { status?: string, data?: unknown, errorType?: string, error?: string, warnings?: string[], infos?: string[] }
@@ -37,7 +38,7 @@ export class Endpoint {
     if (token !== '') headers.set('Authorization', `Bearer ${token}`)
     if (this.team !== '') headers.set('X-Strandline-Team', encodeURIComponent(this.team))
     const sent = Date.now()
-    const response = await this.fetch(path, { method: 'POST', headers, body: new URLSearchParams(params), signal })
+    const response = await withinQuota(() => this.fetch(path, { method: 'POST', headers, body: new URLSearchParams(params), signal }), signal)
     if (!response) {
       if (!signal.aborted) await this.checkOrigin() // a browser reports a CORS error like a network error
       throw this.unreachable()

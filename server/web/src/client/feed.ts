@@ -33,7 +33,8 @@ export interface Source {
 }
 
 export const pollInterval = 5 // seconds
-const maxPollInterval = 60 // seconds, after failures
+const maxPollInterval = 60 // seconds, after failed or slow polls
+const pollPauseFactor = 4 // minimum pause after a poll, as a multiple of its duration
 const reloadInterval = 30 // seconds between reloads of a polled time range, for which the server reports no changes
 const recentPeriod = 60 // seconds that each poll covers, and that a subscription replays at most
 const stepDelay = 1 // seconds after its time at which a step is first loaded, so that samples in flight can arrive
@@ -107,13 +108,17 @@ export class Feed {
     await this.connection.awaitHistories(this.loadHistory(), this.abort.signal)
     if (this.subscribable && !this.stopped()) this.subscribe()
 
+    let duration = 0 // seconds, of the latest poll
     while (!this.stopped()) {
+      const interval = Math.max(pollInterval * 2 ** this.failures, pollPauseFactor * duration)
       this.pause = new AbortController()
-      await sleep(1000 * Math.min(pollInterval * 2 ** this.failures, maxPollInterval), this.pause.signal)
+      await sleep(1000 * Math.min(interval, maxPollInterval), this.pause.signal)
       await visible()
 
+      const begun = performance.now()
       const isNeeded = !this.stopped() && !this.pushing
       if (isNeeded && !this.connection.interrupted) await this.poll()
+      duration = (performance.now() - begun) / 1000
     }
   }
 

@@ -111,6 +111,34 @@ test.each([true, false])('a step that fails in the history does not hide new ste
   expect([values()?.[0], values()?.at(-1)]).toEqual([null, 1])
 })
 
+test.each([true, false])('a request that briefly exceeds a quota is no failure (socket: %s)', async acceptsSockets => {
+  const server = serverWith({ acceptsSockets, status: 429 })
+  const { snapshots, last, values } = await subscribe(server)
+  await wait(1500)
+  server.status = 200
+  await wait(1000)
+  expect([last()?.warnings, values()]).toEqual([[], [1, 1, 1, 1, 1]])
+  expect(new Set(snapshots.map(s => s.status))).toEqual(new Set(['loading', 'live']))
+})
+
+test('a quota that stays exceeded is reported', async () => {
+  const server = serverWith({ status: 429 })
+  const { last } = await subscribe(server)
+  await wait(13_000) // the diagnosis is repeated too
+  expect(last()?.error).toBe('error 429')
+  expect(server.requests.filter(r => r.params.has('start'))).toHaveLength(5)
+})
+
+test('a slow query is polled less often', async () => {
+  const server = serverWith({ acceptsSockets: false, latency: () => 4000 })
+  await subscribe(server, {}, { window: '1h', step: 1 })
+  await wait(30_000)
+  server.requests.length = 0
+  await wait(200_000)
+  const polls = server.requests.filter(r => r.params.has('start') && Number(r.params.get('end')) - Number(r.params.get('start')) < 100)
+  expect(polls).toHaveLength(10)
+})
+
 test('an invalid query is sent once', async () => {
   const server = serverWith({ rangeFailure: () => 'bad_data' })
   const { last } = await subscribe(server)
