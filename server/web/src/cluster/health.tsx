@@ -111,6 +111,7 @@ export function useServerHealth(silences: Polled<Silences>): ServerHealth {
     status: status.data,
     problems: found.length,
     checks: essential.some(c => c.error !== '') ? 'failed' : [...essential, ...checks].every(c => c.data !== null || c.error !== '') ? 'done' : 'running',
+    hasPeerMetrics: storesMetrics && now.data !== null && now.error === '',
     needsBackup: settings.data?.['backup-dir'] === '' && health.objectStore.age.size === 0 && pair.data?.peerURL === undefined,
   })
   return { settings, runtime: runtime.data, status, pair: pair.data, storesMetrics, ownSelector, health, found, safety }

@@ -4,7 +4,7 @@ import type { Status } from './status'
 
 const none = new Map<string, number>()
 const health = { readOnly: none, corrupt: none, corruptWAL: none, withheld: none }
-const judge = (evidence: Partial<Evidence>) => safetyOf({ health, status: null, problems: 0, checks: 'done', needsBackup: false, ...evidence })
+const judge = (evidence: Partial<Evidence>) => safetyOf({ health, status: null, problems: 0, checks: 'done', hasPeerMetrics: true, needsBackup: false, ...evidence })
 
 /** Returns the status of three nodes with one shard. */
 function trio(...down: string[]): Status {
@@ -44,4 +44,16 @@ test('the data is not called safe without evidence, but a failure is reported im
   expect(judge({ status: trio(), checks: 'running' }).state).toBe('unknown')
   expect(judge({ status: trio(), checks: 'failed' }).state).toBe('unknown')
   expect(judge({ status: trio('n2', 'n3'), checks: 'running' }).state).toBe('failing')
+})
+
+test('a cluster is not called safe without the metrics of its other nodes', () => {
+  expect(judge({ status: trio(), hasPeerMetrics: false }).state).toBe('unknown')
+  expect(judge({ status: trio('n2', 'n3'), hasPeerMetrics: false }).state).toBe('failing')
+  expect(judge({ hasPeerMetrics: false }).state).toBe('ok')
+})
+
+test('a shard with one replica is not called safe', () => {
+  const status = trio()
+  status.groups.push({ group: 'shard 1', leader: 'n1@1', members: [{ address: 'n1', voter: true, answers: true, lag: 0 }] })
+  expect(judge({ status }).headline).toBe('Some data is not replicated')
 })

@@ -16,6 +16,7 @@ export interface Evidence {
   status: Status | null // null for a standalone server
   problems: number // of any kind, including those that do not affect the data
   checks: 'running' | 'done' | 'failed'
+  hasPeerMetrics: boolean // the stored metrics of the other nodes were read; only they reveal corruption there
   needsBackup: boolean // there is neither an automatic backup nor a standby
 }
 
@@ -62,7 +63,7 @@ function standaloneSafety({ health, problems, needsBackup }: Evidence): Safety {
   }
 }
 
-function clusterSafety({ nodes, groups, underReplicated = [] }: Status, { health, problems }: Evidence): Safety {
+function clusterSafety({ nodes, groups, underReplicated = [] }: Status, { health, problems, hasPeerMetrics }: Evidence): Safety {
   const down = nodes.filter(n => !n.answers).map(n => n.name)
   const outage = down.length === 0 ? '' : `${down.length} of ${plural(nodes.length, 'node')} ${down.length === 1 ? 'is' : 'are'} unreachable. `
 
@@ -83,12 +84,24 @@ function clusterSafety({ nodes, groups, underReplicated = [] }: Status, { health
     return { state: 'failing', headline: 'The stored data is safe, but a disk is full', detail: `${outage}There is no space for new samples on ${full.join(', ')}.` }
   }
 
+  const fewest = Math.min(...groups.filter(g => g.group.startsWith('shard')).map(availableVoters))
+  if (fewest < 2) {
+    return { state: 'ticket', headline: 'Some data is not replicated', detail: `${outage}At least one shard has only one available replica. If its disk fails, data is lost.` }
+  }
+
   if (underReplicated.length > 0 || !groups.every(toleratesFailure)) {
-    const fewest = Math.min(...groups.filter(g => g.group.startsWith('shard')).map(availableVoters))
     return {
       state: 'ticket',
       headline: 'The data is safe, but another failure can stop writes',
       detail: `${outage}Reads and writes continue. Every shard has at least ${plural(fewest, 'available replica')}.`,
+    }
+  }
+
+  if (!hasPeerMetrics) {
+    return {
+      state: problems === 0 ? 'unknown' : 'ticket',
+      headline: 'The data is replicated, but not fully checked',
+      detail: `${outage}The other nodes were not checked for corruption, because their stored metrics are unavailable.`,
     }
   }
 
