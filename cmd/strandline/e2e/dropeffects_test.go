@@ -85,7 +85,7 @@ func TestPageWarnsOfBrokenAlert(t *testing.T) {
 	p.await("all figures within the screen", fits)
 
 	p.click(".costs a", "fs_avail_bytes")
-	p.click(`a[aria-label="Drop the label fstype from fs_avail_bytes"]`, "Drop")
+	p.click(`a[aria-label="Drop label fstype from fs_avail_bytes"]`, "Drop")
 	p.awaitText(".drop-preview", "This drop changes 1 query", "rule DiskFull", "Would return no data instead of 1 series",
 		"is 0.02 now, and would be absent", "Drop label anyway")
 	p.await("the checks within the screen", fits)

@@ -59,7 +59,8 @@ export function DropAction({ target, drops, params }: { target: Target, drops: D
   const { metric = '', label = '' } = target
   if (drops.some(d => !d.suspended && [target, { metric }, { label }].some(t => queryOf(t) === queryOf(d)))) return <i>Dropped</i>
   if (!mayDrop(session)) return null
-  return <a class="drop" aria-label={`Drop ${describe(target)}`} href={base + browseLink(params, { drop_metric: metric, drop_label: label })}>Drop{label !== '' && ' label'}…</a>
+  const name = label === '' ? `Drop ${describe(target)}` : `Drop label ${label} from ${metric}` // includes the visible text
+  return <a class="drop" aria-label={name} href={base + browseLink(params, { drop_metric: metric, drop_label: label })}>Drop{label !== '' && ' label'}…</a>
 }
 
 /** Returns a function that adds or removes a drop, whether a request is in flight, and the last error. */
