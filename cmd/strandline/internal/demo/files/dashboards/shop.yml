@@ -19,11 +19,10 @@ rows:
     decimals: 0
     queries:
     - expr: 60 * sum(rate(shop_orders_total[1m]))
-  - title: Revenue in the last hour
+  - title: Revenue in the last hour, USD
     type: number
     width: 6
-    unit: USD
-    decimals: 0
+    unit: integer
     queries:
     - expr: sum(increase(shop_revenue_dollars_total[1h]))
   - title: Failed checkouts

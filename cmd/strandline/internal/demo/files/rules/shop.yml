@@ -12,14 +12,14 @@ groups:
     interval: 5s
     rules:
       - alert: HighErrorRate
-        expr: sum by (service) (rate(http_requests_total{code=~"5.."}[30s])) / sum by (service) (rate(http_requests_total[30s])) > 0.05
+        expr: sum by (service) (rate(http_requests_total{service="checkout",code=~"5.."}[30s])) / sum by (service) (rate(http_requests_total{service="checkout"}[30s])) > 0.05
         for: 5s
         labels: {severity: page}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the requests to {{ $labels.service }} are failing'
           description: Click "What else changed?" below the graph to find the cause.
       - alert: HighLatency
-        expr: histogram_quantile(0.95, sum by (service, le) (rate(http_request_duration_seconds_bucket[30s]))) > 2
+        expr: histogram_quantile(0.95, sum by (service, le) (rate(http_request_duration_seconds_bucket{service="checkout"}[30s]))) > 2
         for: 30s
         labels: {severity: warning}
         annotations:
