@@ -107,9 +107,10 @@ web-check: # type-check, lint and test the web UI, and verify that the committed
 	elif ! { $(MODULES); }; then echo "Skipped the web UI check: its dependencies could not be installed"; $(FAIL_IN_CI); \
 	else npm --prefix $(WEB) run check; fi
 
-screenshots: ## save a screenshot of each web UI view in bin/screenshots; requires chromium and Node
+screenshots: ## save a screenshot of each web UI view in bin/screenshots, and update those of the README; requires chromium and Node
 	@$(MODULES)
-	go test -count=1 ./cmd/strandline/e2e -run TestScreenshots -args -screenshots $(CURDIR)/bin/screenshots
+	go test -count=1 -timeout 30m ./cmd/strandline/e2e -run TestScreenshots -args -screenshots $(CURDIR)/bin/screenshots
+	for view in dashboard alert-page changes; do cp bin/screenshots/$$view-light.png $(WEB)/screenshots/$$view.png; done
 
 demo: build ## build, then serve the generated metrics of a small shop from a temporary directory at 127.0.0.1:9590
 	./bin/strandline demo $(ARGS)
