@@ -24,7 +24,7 @@ rows:
     width: 6
     unit: integer
     queries:
-    - expr: sum(increase(shop_revenue_dollars_total[1h]))
+    - expr: round(sum(increase(shop_revenue_dollars_total[1h])))
   - title: Failed checkouts
     type: number
     width: 6
@@ -104,7 +104,7 @@ rows:
     type: graph
     width: 8
     height: 6
-    range: 7d
+    range: 1d
     min: 0
     max: 1
     queries:
