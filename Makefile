@@ -110,7 +110,7 @@ web-check: # type-check, lint and test the web UI, and verify that the committed
 screenshots: ## save a screenshot of each web UI view in bin/screenshots, and update those of the README; requires chromium and Node
 	@$(MODULES)
 	go test -count=1 -timeout 30m ./cmd/strandline/e2e -run TestScreenshots -args -screenshots $(CURDIR)/bin/screenshots
-	for view in dashboard alert-page changes; do cp bin/screenshots/$$view-light.png $(WEB)/screenshots/$$view.png; done
+	for view in overview dashboard changes; do cp bin/screenshots/$$view-light.png $(WEB)/screenshots/$$view.png; done
 
 demo: build ## build, then serve the generated metrics of a small shop from a temporary directory at 127.0.0.1:9590
 	./bin/strandline demo $(ARGS)
