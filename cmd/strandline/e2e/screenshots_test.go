@@ -22,7 +22,7 @@ var screenshots = flag.String("screenshots", "", "the folder that TestScreenshot
 // views are what TestScreenshots takes: an address, and what is true once all is there. The demo serves them unless the
 // address names another server. The views that require its incident come first, because it lasts only six minutes.
 var views = []struct{ name, path, ready string }{
-	{"overview", "", `document.querySelector('.card .u-over') !== null && document.querySelector('.board-preview') !== null`},
+	{"overview", "", `document.querySelector('.card .u-over') !== null && document.querySelector('.board-preview')?.innerText.includes('Loading') === false && document.querySelector('.board-preview .spark') !== null`},
 	{"dashboard", "dashboards?id=shop", `document.querySelectorAll('.panel b').length > 8 && ` + state + ` === 'live'`},
 	{"alert-page", "alerts?search=HighErrorRate", `document.querySelector('.detail-page .legend') !== null || (document.querySelector('.details a') ?? document.querySelector('.row[aria-expanded=false]'))?.click()`},
 	{"changes", "alerts?search=HighErrorRate", `document.querySelector('.changes tbody tr')?.innerText.includes('db_rows_locked') || (document.querySelector('.other-changes a') ?? document.querySelector('.details a') ?? document.querySelector('.row[aria-expanded=false]'))?.click()`},
