@@ -267,11 +267,16 @@ func (s *snapshot) healNode(name string, healed time.Time) (_ []placement.Move, 
 	if !movable {
 		return nil, notRebuilt + "their shards have no quorum"
 	}
+
 	moves := placement.ReplaceWithinMemory(m, name, sizes, s.survey.spare(), s.survey.memoryNeeds(), s.survey.freeMemory())
+	if len(moves) == 0 && !s.hasSpareNode(name) {
+		return nil, notRebuilt + "there is no spare node: start the node again, or replace it"
+	}
 	if len(moves) == 0 {
 		return nil, notRebuilt + "no other node can receive them: " +
 			"it needs enough space, on disk and within retention-bytes, memory for the series and a suitable zone, and the shard needs a leader"
 	}
+
 	wait := s.downLimit(moves) - s.now.Sub(s.down[name])
 	followsOtherNode := m.Plan != nil && m.Plan.State == placement.PlanDone && strings.HasPrefix(m.Plan.Why, WhyHeal) && m.Plan.Why != WhyHeal+name
 	if !followsOtherNode {
@@ -288,6 +293,19 @@ func (s *snapshot) isDown(name string) bool { return !s.down[name].IsZero() }
 // membersUp returns the members that are not down.
 func (s *snapshot) membersUp() []string {
 	return slices.DeleteFunc(s.m.Members(placement.StateMember), s.isDown)
+}
+
+// hasSpareNode reports whether a member that is up lacks a replica of any shard of a node.
+func (s *snapshot) hasSpareNode(name string) bool {
+	up := s.membersUp()
+	for i := range s.m.Shards {
+		shard := &s.m.Shards[i]
+		lacksReplica := func(member string) bool { return !shard.On(member) }
+		if shard.On(name) && slices.ContainsFunc(up, lacksReplica) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasQuorum reports whether most replicas of a shard are on nodes that are not down.
