@@ -34,6 +34,7 @@ export class FakeServer {
   readonly requests: { url: URL, headers: Headers, params: URLSearchParams }[] = []
   up = true
   allowsOrigin = true
+  allowsOriginForQueries = true
   acceptsSockets = true
   holdsHandshakes = false // a socket neither opens nor fails
   skew = 0 // seconds that the browser's clock is ahead
@@ -84,8 +85,9 @@ export class FakeServer {
   /** Returns null for a network or CORS error. */
   private respond(path: string, params: URLSearchParams): { status: number, body: object | null } | null {
     if (!this.up) return null
-    if (path.endsWith('/live/origin')) return this.allowsOrigin ? { status: 204, body: null } : { status: 403, body: { error: 'add the origin' } }
-    if (!this.allowsOrigin) return null
+    const allowsOrigin = this.allowsOrigin && this.allowsOriginForQueries
+    if (path.endsWith('/live/origin')) return allowsOrigin ? { status: 204, body: null } : { status: 403, body: { error: 'add the origin' } }
+    if (!allowsOrigin) return null
     if (this.status !== 200) return { status: this.status, body: { status: 'error', error: `error ${this.status}` } }
     const errorType = params.has('start') ? this.rangeFailure(Number(params.get('start')), Number(params.get('end'))) : null
     if (errorType !== null) return { status: 422, body: { status: 'error', errorType, error: `${errorType === 'bad_data' ? 'invalid parameter "query": ' : ''}${errorType} error` } }

@@ -18,6 +18,8 @@ export interface Source {
   start: (end: number) => number
   /** Runs a range query for the steps from one time to another, both inclusive, and stores them in result. */
   load: (from: number, to: number) => Promise<void>
+  /** Reports whether a failure of load means that only the socket may be used. It then replays the history. */
+  requiresSocket?: (error: unknown) => boolean
   /** Converts a failure of load. */
   describe: (error: unknown) => QueryError
   on: {
@@ -60,6 +62,7 @@ export class Feed {
   readonly repairs: Repairs
   private position = -Infinity // all steps up to this time are stored, or are left to the repairs
   private subscribable: boolean
+  private replays = false // the subscription must resume at the start of the time range; see Source.requiresSocket
   private pushing = false // the server has accepted the subscription on the current socket
   private lagging = false // the subscription is behind the server's clock
   private failures = 0 // consecutive failures of the history and of polls
@@ -129,7 +132,7 @@ export class Feed {
     this.reloaded = this.opened
     this.position = this.stepAt(this.opened)
     const failure = await this.repairs.fill(this.source.start(this.position), this.opened)
-    if (this.stopped()) return
+    if (this.stopped() || this.replays) return
 
     const hasClockShifted = Math.abs(this.clock.offset - offset) > maxClockShift
     if (failure) await this.fail(failure.error)
@@ -139,7 +142,13 @@ export class Feed {
 
   /** Loads steps for the repairs. */
   private async load(from: number, to: number): Promise<void> {
-    await this.source.load(from, to)
+    try {
+      await this.source.load(from, to)
+    } catch (e) {
+      if (this.ready || !this.subscribable || !this.source.requiresSocket?.(e)) throw e
+      this.replays = true
+      return
+    }
 
     const isHistoryRetry = !this.ready && this.repairs.gapFailure !== null
     if (isHistoryRetry) this.succeed()
@@ -184,7 +193,8 @@ export class Feed {
       result,
       // After a resume, the server resends or reports every step that may have changed since it was loaded.
       resume: () => {
-        this.skipToRecent()
+        if (this.replays) this.position = this.stepAt(this.source.start(this.stepAt(this.end()))) - result.step
+        else this.skipToRecent()
         return this.position
       },
       on: {
@@ -243,6 +253,7 @@ export class Feed {
     if (this.stopped()) return
 
     this.ready = true
+    this.replays = false
     this.error = null
     this.failures = 0
     this.source.on.update()

@@ -271,6 +271,18 @@ test.each<[string, Partial<FakeServer>]>([
   expect(last()?.status).toBe(status)
 })
 
+test('the socket replays the history if the origin is only in live-origins', async () => {
+  const server = serverWith({ allowsOriginForQueries: false })
+  const { snapshots, push, values } = await subscribe(server)
+  expect(server.socket.messages).toEqual([{ op: 'subscribe', id: '0', query: 'x', step: 10, resume: now - 50 }])
+
+  push({ type: 'ack', t: now })
+  push({ type: 'series', series: [[7, { pod: 'a' }]] })
+  for (const t of multiples(now - 40, now, 10)) push({ type: 'data', t, v: [[7, '2']] })
+  await wait(5000)
+  expect([snapshots.map(s => s.status), values()]).toEqual([['loading', 'live'], [2, 2, 2, 2, 2]])
+})
+
 test('a revoked token is not an outage', async () => {
   const { server, snapshots, values } = await live()
   server.status = 401

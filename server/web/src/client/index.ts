@@ -148,6 +148,7 @@ class LiveQuery {
       result: this.steps,
       start: end => end - window,
       load: (from, to) => this.load(from, to),
+      requiresSocket: e => e instanceof RequestError && e.cause === 'origin-not-allowed', // the origin may be in live-origins
       describe,
       on: { update: () => this.schedule(), pushed: (annotations, t) => this.stored(annotations, t) },
     }, this.abort.signal)
