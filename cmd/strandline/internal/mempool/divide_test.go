@@ -12,13 +12,16 @@ const mib = 1 << 20
 // container returns the sizes of a server with default settings in a container.
 func container(bytes int64) Sizes { return Sizes{Limit: bytes / 10 * 9, Head: 48 * mib} }
 
+// seriesBytes is the memory of a series with the labels of kube-prometheus, without its samples.
+const seriesBytes = 270
+
 // seriesOf returns the usage of series with the labels of kube-prometheus in 8 shards.
 func seriesOf(count int64) SeriesUsage {
-	return SeriesUsage{Count: count, Series: count * 440, Samples: count * tailBytes, LargestFlush: count / 8 * 320}
+	return SeriesUsage{Count: count, Series: count * seriesBytes, Samples: count * tailBytes, LargestFlush: count / 8 * 320}
 }
 
 func TestSeriesTargetsFit(t *testing.T) {
-	for bytes, count := range map[int64]int64{512 * mib: 420_000, 1024 * mib: 1_000_000, 2048 * mib: 2_400_000} {
+	for bytes, count := range map[int64]int64{512 * mib: 600_000, 1024 * mib: 1_400_000, 2048 * mib: 3_200_000} {
 		u := usage{SeriesUsage: seriesOf(count)}
 		require.GreaterOrEqual(t, container(bytes).divide(u).series, u.Series, "memory for %d series with %d MiB", count, bytes/mib)
 	}
@@ -81,7 +84,7 @@ func TestLimitsAddUp(t *testing.T) {
 			l := s.divide(u)
 			switch rng.IntN(5) {
 			case 0:
-				u.SeriesUsage = seriesOf(u.Count + max(0, l.series-u.Series)/440/2)
+				u.SeriesUsage = seriesOf(u.Count + max(0, l.series-u.Series)/seriesBytes/2)
 			case 1:
 				u.state[0].used = max(u.state[0].used, l.state[0]/2)
 			case 2:

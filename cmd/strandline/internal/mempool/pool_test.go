@@ -75,7 +75,7 @@ func TestSeriesTakeMemoryFromTheLargestRead(t *testing.T) {
 		large, small := f.read("a", 180*mib), f.read("b", 20*mib)
 		f.balance()
 		require.NoError(t, large.Err())
-		f.series = seriesOf(400_000)
+		f.series = seriesOf(600_000)
 		f.balance()
 		require.Greater(t, f.seriesLimit, f.series.Series)
 		require.ErrorIs(t, context.Cause(large), model.ErrOverloaded)
@@ -155,7 +155,7 @@ func TestJobsTakeMemoryFromReadsButNotFromSeries(t *testing.T) {
 		require.Equal(t, initial, f.seriesLimit, "the limit of series")
 		require.ErrorIs(t, context.Cause(large), model.ErrOverloaded)
 
-		f.series = seriesOf(600_000)
+		f.series = seriesOf(750_000)
 		f.balance()
 		require.Equal(t, f.sizes.Load().jobFloor(), f.jobs.capacity, "the memory for jobs in a full pool")
 	})
@@ -180,7 +180,7 @@ func TestFlushDoesNotCancelRules(t *testing.T) {
 		ctx, rule, err := f.reads.Admit(t.Context(), budget.Request{Class: budget.Rule})
 		require.NoError(t, err)
 		defer rule.Close()
-		f.series = seriesOf(420_000)
+		f.series = seriesOf(620_000)
 		f.jobs.used = 20 * mib
 		f.collect(480 * mib)
 		require.NoError(t, ctx.Err(), "a rule while only a flush makes the heap exceed the limit")
@@ -202,7 +202,7 @@ func TestGarbageOfARuleDoesNotCancelIt(t *testing.T) {
 		require.NoError(t, err)
 		defer rule.Close()
 		require.NoError(t, rule.Reserve(20*mib))
-		f.series = seriesOf(420_000)
+		f.series = seriesOf(620_000)
 		f.collect(400 * mib)
 		f.heap.InUse = 490 * mib
 		f.balance()
@@ -261,7 +261,7 @@ func TestRuleIsCanceledOnlyAboveTheLimit(t *testing.T) {
 func TestReadsContinueIfSeriesFillTheHeap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		f.series = seriesOf(800_000) // for example, after the memory limit was lowered
+		f.series = seriesOf(1_200_000) // for example, after the memory limit was lowered
 		small := f.read("a", mib)
 		f.collect(430 * mib)
 		require.NoError(t, small.Err())
