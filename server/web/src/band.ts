@@ -41,7 +41,8 @@ export function drawBand(u: uPlot, row: Row, scale: string, colour: string): voi
     if (top !== null && (high !== row.values[i] || high !== row.band?.low[i])) { // otherwise, the line shows it all
       const size = (row.values[i] === null ? 6 : 2) * devicePixelRatio // a single peak stays visible, even without a line
       const width = Math.max(right - left, size)
-      const [a, b] = [y(top), y(position(row, row.band?.low[i]))]
+      const low = row.band?.low[i] ?? row.values[i] ?? high // samples can arrive between the requests for the two sides
+      const [a, b] = [y(top), y(position(row, low))]
       const height = Math.max(Math.abs(a - b), size)
       area.rect(right - width, (a + b - height) / 2, width, height)
     }
