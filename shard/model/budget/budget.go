@@ -63,7 +63,7 @@ type Budget struct {
 	capacity atomic.Int64          // written under mu
 	pause    atomic.Pointer[pause] // nil if there is none
 	makeRoom atomic.Pointer[func(context.Context, int64)]
-	starved  atomic.Int32          // reservations that wait for memory; written under mu
+	starved  atomic.Int32 // reservations that wait for memory; written under mu
 	// softLimit is the usage beyond which no worker is started. Reservations can exceed it.
 	softLimit atomic.Int64
 

@@ -15,8 +15,8 @@ import (
 // so the next collection begins above the limit. Reads and flushes allocate many times the memory that they keep.
 type throttle struct {
 	turn   chan struct{} // holds a token during pauseIfDue
-	lowest int64        // the minimum of Heap.InUse since the last pause; 0 before the first
-	paused atomic.Int64 // total duration of the pauses, in nanoseconds
+	lowest int64         // the minimum of Heap.InUse since the last pause; 0 before the first
+	paused atomic.Int64  // total duration of the pauses, in nanoseconds
 }
 
 // observe reports whether the heap has exceeded the limit with memory that a collection may free. If the limit is out
