@@ -11,9 +11,9 @@ import { downloadCSV, selector, timeTable } from './csv'
 import { Menu } from './dashboards/menu'
 import { SaveView } from './dashboards/save'
 import { VariableNames } from './editorprops'
-import { useVariant } from './embedded'
 import { Events, useEvents } from './events'
 import { captionOf } from './eventsource'
+import { Examples } from './examples'
 import { Exemplars, type Overlay } from './exemplars'
 import { exploreVariables, useExpanded } from './expand'
 import { Graph, type Plan, type Pointed } from './graph'
@@ -37,23 +37,6 @@ import { StepSelect } from './stepselect'
 import { unitOfBuckets } from './suggest'
 import { Legend, Nearest, Values } from './tables'
 import { linkTo, parseView, type View } from './view'
-
-const examples = [
-  ['Target health', 'up'],
-  ['CPU usage', 'rate(process_cpu_seconds_total[1m])'],
-  ['Memory usage', 'process_resident_memory_bytes'],
-] as const
-
-/** These examples need the server's own metrics, which an embedded server does not store. */
-const serverExamples = [
-  ['Requests per second by route', 'sum by (route) (rate(strandline_http_request_duration_seconds_count[1m]))'],
-] as const
-
-function Examples({ run }: { run: (query: string) => void }): JSX.Element {
-  const { embedded } = useVariant()
-  const shown = embedded ? examples : [...examples, ...serverExamples]
-  return <ul>{shown.map(([what, query]) => <li key={query}><button onClick={() => run(query)}>{what} <code>{query}</code></button></li>)}</ul>
-}
 
 const rememberAfter = 5000 // ms until a query that ran without Enter is added to the history
 
