@@ -11,7 +11,7 @@ import { compare, number, type Labels } from '../result'
 import { Rows } from '../rows'
 import { viewOfRule } from '../ruleview'
 import { useSession } from '../session'
-import { alertPageLink } from './alertlink'
+import { alertPageLink, onsetChangesLink } from './alertlink'
 import { AlertValue } from './alertvalue'
 import { FiringPeriods, Strip, useHistory, type History } from './history'
 import { explainHold, holdKeywords } from './hold'
@@ -168,6 +168,7 @@ function Details({ alert: { state, labels, annotations, value, unit, began, from
   return <>
     {hold && <p class="warning">{explainHold(hold, state)}</p>}
     <p><a href={base + alertPageLink(labels, began ?? view.end ?? serverNow(), serverNow(), from && teamOf(from))}>Open the alert's page</a> for its graph, history and delivery.</p>
+    {from && began !== null && <p><a href={base + onsetChangesLink(labels, from, began, serverNow())}>What else changed?</a> <i>around {time(began)}, when this alert began</i></p>}
     {Object.entries(annotations).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
     <p><i>Labels:</i> <Marks labels={labels} names={Object.keys(labels)} /></p>
     {value !== null && <p><i>{hold ? 'Last value' : 'Value'}:</i> <span {...exactProps(value)}>{detailed(value, unit)}</span></p>}

@@ -1,7 +1,10 @@
-import { incidentSpan, type Condition } from '../incident'
+import { onsetSpan } from '../changerows'
+import { conditions, incidentSpan, type Condition } from '../incident'
 import type { Labels } from '../result'
+import { viewOfRule } from '../ruleview'
 import type { Span } from '../span'
 import { linkTo as linkToExplore, parseView as parseExploreView } from '../view'
+import { seriesLabels, type Placed } from './rules'
 import { linkTo, parseView } from './state'
 
 /** Parses a JSON object of labels. It returns null for anything else, such as a truncated link. */
@@ -31,6 +34,11 @@ export function changesLink(span: Span, graphed: Condition[], series: Labels, ru
     ruleView,
     changes: true,
   })
+}
+
+/** Returns the address of "What else changed?" around the time when an alert of a rule began. */
+export function onsetChangesLink(labels: Labels, { group, rule }: Placed, began: number, now: number): string {
+  return changesLink(onsetSpan(began, now), conditions(rule.query), seriesLabels(labels, rule), viewOfRule(group, rule.query))
 }
 
 /**

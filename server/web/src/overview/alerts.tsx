@@ -1,12 +1,11 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { base } from '../address'
-import { alertPageLink, changesLink } from '../alerts/alertlink'
+import { alertPageLink, onsetChangesLink } from '../alerts/alertlink'
 import { AlertValue } from '../alerts/alertvalue'
 import { HoldBadge } from '../alerts/holdbadge'
 import { QueryGraph } from '../alerts/querygraph'
 import { seriesLabels, summaryOf, teamOf } from '../alerts/rules'
-import { onsetSpan } from '../changerows'
 import { serverNow } from '../clock'
 import { plural } from '../format'
 import { conditions, type Condition } from '../incident'
@@ -49,7 +48,7 @@ function Card({ incident, graphed, span, zoom }: Props & { incident: Incident, g
   const summary = summaryOf(lead)
 
   const page = base + alertPageLink(lead.labels, began, now, teamOf(from))
-  const changes = base + changesLink(onsetSpan(began, now), conditions(rule.query), series, ruleView)
+  const changes = base + onsetChangesLink(lead.labels, from, began, now)
   const list = `${base}alerts?${new URLSearchParams({ search: `alertname=${JSON.stringify(rule.name)}`, state: 'firing' }).toString()}`
 
   return <article class="card" aria-label={rule.name}>

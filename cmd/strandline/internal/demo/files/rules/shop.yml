@@ -17,14 +17,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the requests to {{ $labels.service }} are failing'
-          description: Click "What else changed?" below the graph to find the cause.
+          description: Click "What else changed?" to find the cause.
       - alert: HighLatency
         expr: histogram_quantile(0.95, sum by (service, le) (rate(http_request_duration_seconds_bucket{service="checkout"}[30s]))) > 2
         for: 30s
         labels: {severity: warning}
         annotations:
           summary: The 95th percentile of the latency of {{ $labels.service }} is {{ $value | humanizeDuration }}
-          description: Click "What else changed?" below the graph to find the cause.
+          description: Click "What else changed?" to find the cause.
       - alert: NoOrders
         expr: sum(increase(shop_orders_total[10m])) == 0
         labels: {severity: page}
