@@ -62,6 +62,7 @@ export function Changed({ view, show }: { view: FixedView, show: (view: View) =>
   }
   return <section class="changes" aria-label="What else changed?" aria-busy={isLoading}>
     <form ref={form} onSubmit={submit}>
+      <h2>What else changed?</h2>
       <input name="changes-filter" aria-label="Filter the changes by labels" placeholder="Filter by labels: namespace=shop job!=node" spellcheck={false}
         autocapitalize="off" autocomplete="off" value={draft} onInput={e => setDraft(e.currentTarget.value)} />
       <button>Filter</button>
@@ -84,7 +85,7 @@ function ChangeTable({ result, view }: { result: Result, view: View }): JSX.Elem
   const differing = (c: Change): string[] => Object.keys(c.metric).filter(name => !(name in common))
   return <table>
     <caption>
-      Metrics that changed from {time(result.start)} to {time(result.end)}, compared with {baseline}
+      Metrics that changed from {time(result.start)} to {time(result.end)}, compared with {baseline}, the most significant first
       {Object.keys(common).length > 0 && <>. All have <Name labels={common} differ={Object.keys(common)} /></>}
     </caption>
     <thead><tr>
