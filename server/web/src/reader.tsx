@@ -49,7 +49,7 @@ export function Reader(): JSX.Element {
         <b>{group.title}</b>
         {group.pages.map(x => <a key={x.name} href={base + manualLink(x.name)} aria-current={x === page ? 'page' : undefined}>{x.title}</a>)}
       </div>)}</nav>
-      {page ? <Markdown text={page.text} leads={leads} /> : pages.length > 0 && <p class="note">{name === '' ? 'Select a page.' : `The manual has no page named “${name}”.`} You can also read the manual in a terminal with <code>strandline manual</code>.</p>}
+      {page ? <Markdown text={page.text} leads={leads} /> : pages.length > 0 && <p class="note">{name === '' ? <>Select a page, or start with the <a href={base + manualLink('tutorial')}>tutorial</a>.</> : `The manual has no page named “${name}”.`} You can also read the manual in a terminal with <code>strandline manual</code>.</p>}
     </div>
   </Page>
 }

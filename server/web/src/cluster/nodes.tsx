@@ -51,6 +51,10 @@ interface NodesProps { status: Status | null, name: string, health: Health, stor
 export function Nodes({ status, name, health, stores, ownSelector, standby }: NodesProps): JSX.Element {
   const figure = useFigures(ownSelector)
   const nodes: { key: string, name: string, node?: Node }[] = status ? inZoneOrder(status.nodes).map(node => ({ key: node.name, name: node.name, node })) : [{ key: '', name }]
+  const note = !stores && <p class="note">This server does not store its own metrics because {standby ? 'it is a standby' : <><code>self-scrape-interval</code> is 0</>}.</p>
+  const isEmpty = !status && !standby && health.free.size === 0 && figures.every((_, i) => !figure('', i))
+  if (note && isEmpty) return note
+
   return <div class="wide-table" tabIndex={0} role="region" aria-label="Servers"><table>
     <thead><tr>
       <th scope="col">{status ? 'Node' : 'Server'}</th>
@@ -66,7 +70,7 @@ export function Nodes({ status, name, health, stores, ownSelector, standby }: No
       {node && <td>{node.leads}</td>}
       {node && <td>{plural(node.replicas, 'shard')}{node.bytes > 0 && <i>, {short(node.bytes, 'bytes')}</i>}</td>}
     </tr>)}</tbody>
-  </table>{!stores && <p class="note">This server does not store its own metrics because {standby ? 'it is a standby' : <><code>self-scrape-interval</code> is 0</>}.</p>}</div>
+  </table>{note}</div>
 }
 
 /** A value with its sparkline, which starts at the first sample. */
