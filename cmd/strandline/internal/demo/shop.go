@@ -79,6 +79,7 @@ func metadata() []model.Metadata {
 		{Metric: "host_cpu_usage_ratio", Type: "gauge", Help: "Fraction of the CPU time of a host that is in use."},
 		{Metric: "host_memory_used_bytes", Type: "gauge", Help: "Memory in use on a host."},
 		{Metric: "host_disk_usage_ratio", Type: "gauge", Help: "Fraction of the disk space of a host that is in use."},
+		{Metric: "up", Type: "gauge", Help: "Whether a host is reachable: 1 if it is, and 0 otherwise."},
 		{Metric: "db_connections_in_use", Type: "gauge", Help: "Number of database connections in use, out of 100."},
 		{Metric: "db_rows_locked", Type: "gauge", Help: "Number of rows that a batch job has locked. Checkouts wait for these locks."},
 	}
@@ -255,6 +256,9 @@ func (s *shop) addHost(name string, cpuRatio, memoryGiB, diskPercent float64) {
 		memory: s.add("host_memory_used_bytes", "job", "hosts", "instance", name),
 		disk:   s.add("host_disk_usage_ratio", "job", "hosts", "instance", name),
 	})
+
+	up := s.add("up", "job", "hosts", "instance", name)
+	up.value = 1
 }
 
 func (h *host) advance(random *rand.Rand, c conditions) {
