@@ -160,6 +160,16 @@ func TestMeasures(t *testing.T) {
 	}
 }
 
+func TestSeriesThatAppearsWithinLastStep(t *testing.T) {
+	t.Parallel()
+	selected := span{160, 190}
+	d := &dataset{}
+	d.gauge("other", constant(1))
+	d.gauge("x", constant(1)).remove(span{0, selected.to - 1})
+
+	requireOnly(t, find(t, d, selected), "x", "series", 0, 1)
+}
+
 func TestSeriesEndsInRunningPod(t *testing.T) {
 	t.Parallel()
 	d := newCluster(1)

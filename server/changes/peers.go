@@ -237,7 +237,7 @@ func (p *peerGroup) compareSize(g *grid, ordinary *ordinaryChurn) *finding {
 	if most-u.high > u.low-fewest {
 		f.key = c.gained.key
 		f.appearedAt = c.gained.first
-		f.during = math.Round(most)
+		f.during = max(1, math.Round(most)) // A new series can cover only a small part of a step.
 		if c.highest.signal != nil && c.highest.signal.measure == measureRate {
 			resolution = newCounterResolution
 		}
