@@ -7,7 +7,7 @@ import { ServerError, type Params } from '../server'
 import type { Client } from './cost'
 import { discover, probesOf } from './discovery'
 import { affordableGraph, incidentsOf, narrowed } from './incidents'
-import { alertSummary, atRisk, hasOnlyOwnMetrics, sloSummary } from './summary'
+import { alertSummary, atRisk, hasOnlyOwnMetrics, sloSummary, userMetrics } from './summary'
 
 const period = { start: 1000, end: 2800 }
 const { signal } = new AbortController()
@@ -147,4 +147,8 @@ test('any other metric or job means that data arrives', () => {
   expect(hasOnlyOwnMetrics([], [])).toBe(true)
   expect(hasOnlyOwnMetrics([...own, 'uploads'], ['strandline'])).toBe(false)
   expect(hasOnlyOwnMetrics(own, ['api', 'strandline'])).toBe(false)
+})
+
+test('the metrics of the scraper are not listed as those of the user', () => {
+  expect(userMetrics(['node_load1', 'prometheus_sd_failed_configs', 'prometheus_target_sync_failed_total'])).toEqual(['node_load1'])
 })

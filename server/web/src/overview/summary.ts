@@ -66,7 +66,7 @@ export function targetSummary(down: number, total: number): Summary {
   return down > 0 ? { state: 'failing', headline: `${count(down)} down`, detail } : { state: 'ok', headline: 'All up', detail }
 }
 
-const ownMetric = /^(strandline_|go_|process_|scrape_|promhttp_|prometheus_template_|up$|ALERTS)/
+const ownMetric = /^(strandline_|go_|process_|scrape_|promhttp_|prometheus_(sd|target|template)_|up$|ALERTS)/
 
 /** Returns the metric names that do not come from the server itself or from a client library. */
 export const userMetrics = (names: string[]): string[] => names.filter(name => !ownMetric.test(name))
