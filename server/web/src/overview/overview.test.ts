@@ -138,6 +138,8 @@ test('SLOs at risk are sorted by urgency', () => {
   const all = [slo('fine', 'ok', 0.9), slo('low', 'ok', 0.1), slo('new', 'no_data', null), slo('slow', 'ticket', 0.5), slo('fast', 'page', 0.8)]
   expect(atRisk(all).map(o => o.name)).toEqual(['fast', 'slow', 'low'])
   expect(sloSummary(all)).toEqual({ state: 'failing', headline: '3 at risk', detail: '5 SLOs, 1 without data' })
+  expect(atRisk([{ ...slo('burning', 'ok', 0.9), exhaustion_estimate: { state: 'running_out', seconds: 3600 } as never }])).toHaveLength(1)
+  expect(atRisk([{ ...slo('steady', 'ok', 0.9), exhaustion_estimate: { state: 'not_running_out' } as never }])).toHaveLength(0)
   expect(sloSummary([slo('new', 'no_data', null)]).state).toBe('unknown')
 })
 
