@@ -11,7 +11,7 @@ import (
 
 func TestTableHasAllFunctions(t *testing.T) {
 	require.Equal(t, slices.Sorted(maps.Keys(parser.Functions)), slices.Sorted(maps.Keys(table)),
-		`follow "Adding a PromQL function" in .github/CONTRIBUTING.md`)
+		"follow query/internal/functions/README.md")
 }
 
 // TestTraitsFitSignatures checks the assumptions about arguments that the users of each trait make.

@@ -97,7 +97,7 @@ func TestAllRecordsHavePolicies(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, err)
-	require.Equal(t, allowed, found, `write records with Table.Put; see "Adding a record" in CONTRIBUTING.md`)
+	require.Equal(t, allowed, found, "write records with Table.Put; see shard/model/recordtable/README.md")
 }
 
 // countDirectWrites returns the number of model.Change literals that are neither empty nor deletions.
