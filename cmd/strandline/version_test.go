@@ -20,7 +20,7 @@ func TestVersionPrintsFeatureLevel(t *testing.T) {
 		require.NoError(t, cmd.Execute())
 		require.Contains(t, out.String(), level)
 	}
-	require.Contains(t, read(t, "manual/limits.md"), fmt.Sprintf("\n| %d | ", engine.LevelNewest), "describe the level in the manual")
+	require.Contains(t, read(t, "manual/upgrading.md"), fmt.Sprintf("\n| %d | ", engine.LevelNewest), "describe the level in the manual")
 }
 
 // Like `go install`, `go test` passes no version to the linker.
