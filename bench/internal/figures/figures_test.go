@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the tables in the README and the chart")
+var rewrite = flag.Bool("rewrite", false, "update the generated tables and the chart")
 
 const (
 	readme    = "../../../README.md"
@@ -66,15 +66,19 @@ func TestReportsAreReproducible(t *testing.T) {
 
 func tableRow(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
-// comparisonTable returns the table of absolute figures. The arguments are the names and versions of
-// the peers. The test fails if a report has measured another version.
+func percent(ratio float64) string { return fmt.Sprintf("%.0f%%", 100*ratio) }
+
+// comparisonTable returns the table of Strandline's results, relative to the peers and absolute. The
+// arguments are the names and versions of the peers. The test fails if a report has measured another version.
 func comparisonTable(t *testing.T, victoria, prometheus string) string {
-	text := tableRow("Measurement", "Strandline", victoria, prometheus, "Report") + "|---|--:|--:|--:|---|\n"
-	// add appends a row with the values of Strandline, VictoriaMetrics and, optionally, Prometheus.
+	text := tableRow("Measurement", "Relative to "+victoria, "Relative to "+prometheus, "Strandline", "Report")
+	text += "|---|--:|--:|--:|---|\n"
+	// add appends a row for the values of Strandline, VictoriaMetrics and, optionally, Prometheus.
 	add := func(r report, name, format string, values ...string) {
-		cells := []string{name, "", "", "not measured", r.link()}
-		for i, value := range values {
-			cells[i+1] = fmt.Sprintf(format, r.number(value))
+		own := r.number(values[0])
+		cells := []string{name, "", "not measured", fmt.Sprintf(format, own), r.link()}
+		for i, peer := range values[1:] {
+			cells[i+1] = percent(own / r.number(peer))
 		}
 		text += tableRow(cells...)
 	}
@@ -94,17 +98,24 @@ func comparisonTable(t *testing.T, victoria, prometheus string) string {
 	add(day, "Memory for rules and dashboards: three Strandline nodes, one VictoriaMetrics", "%.0f MiB", row["Strandline"], row[victoria])
 
 	disk := load(t, "disk").section("Cold blocks")
-	span := func(column string) string {
-		var sizes []float64
+	span := func(column string) (lowest, highest float64) {
+		var values []float64
 		for _, row := range disk.table("Data") {
 			if strings.HasPrefix(row["Data"], "recorded") {
-				sizes = append(sizes, disk.number(row[column]))
+				values = append(values, disk.number(row[column]))
 			}
 		}
-		return fmt.Sprintf("%.2f to %.2f bytes", slices.Min(sizes), slices.Max(sizes))
+		return slices.Min(values), slices.Max(values)
 	}
-	name := "Disk space per sample of one recording of exporters, from punctual to late scrapes with gaps, after compaction"
-	text += tableRow(name, span("Total"), span(victoria), span(prometheus), disk.link())
+	relativeTo := func(peer string) string {
+		lowest, highest := span("Relative to " + peer)
+		return percent(lowest) + " to " + percent(highest)
+	}
+
+	smallest, largest := span("Total")
+	sizes := fmt.Sprintf("%.2f to %.2f bytes", smallest, largest)
+	name := "Disk space per sample of one recording of exporters, with punctual or late scrapes, after compaction"
+	text += tableRow(name, relativeTo(victoria), relativeTo(prometheus), sizes, disk.link())
 
 	months := load(t, "months").section("2 years")
 	size := func(server string) string {
@@ -139,7 +150,7 @@ func clusterTable(t *testing.T) string {
 		busiest = append(busiest, r.number(row["12 × 64"]))
 	}
 	name = "CPU time per sample on the busiest of 12 nodes, relative to 3 nodes (ideal: 25%), worse of two request sizes"
-	return text + tableRow(name, fmt.Sprintf("%.0f%%", 100*slices.Max(busiest)), r.link())
+	return text + tableRow(name, percent(slices.Max(busiest)), r.link())
 }
 
 // chartGroups returns Strandline's results relative to victoria, which is a name with a version.
