@@ -5,6 +5,7 @@ go 1.26.7
 ignore ./server/web/node_modules
 
 require (
+	github.com/CycloneDX/cyclonedx-go v0.12.0
 	github.com/KimMachineGun/automemlimit v1.0.0
 	github.com/adhocore/gronx v1.20.4
 	github.com/alecthomas/units v0.0.0-20240927000941-0f3dac36c52b
@@ -24,6 +25,7 @@ require (
 	github.com/klauspost/compress v1.20.5
 	github.com/mattn/go-runewidth v0.0.30
 	github.com/minio/minio-go/v7 v7.4.1
+	github.com/package-url/packageurl-go v0.1.7
 	github.com/pb33f/jsonschema/v6 v6.0.3
 	github.com/pb33f/libopenapi v0.41.6
 	github.com/pb33f/libopenapi-validator v0.16.1
