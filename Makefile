@@ -18,6 +18,9 @@ KUBERNETES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 et
 ACTIONLINT := 1.7.12
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
+# The toolchain of releases, which the go command downloads. Other targets use the installed one.
+RELEASE_GO := go1.27.3
 # The latest release.
 RELEASED := 6b456646
 # Earlier releases, which only write or reject the data directories in tests. They share no cluster with this version.
@@ -47,7 +50,7 @@ export PATH := $(CACHE)/bin:$(PATH)
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -trimpath
 
-.PHONY: help build dist dist-test web screenshots demo run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
+.PHONY: help build dist dist-test vuln-check web screenshots demo run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
 .PHONY: test test-binary test-selected test-queue test-others test-repeat
 .PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-cores test-headroom test-long test-race test-kubernetes test-simulation
 .PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
@@ -74,15 +77,17 @@ build: ## build bin/strandline; DEBUG=1 keeps the debug data for Delve, perf and
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST := bin/dist
 
-# The build is reproducible for a given commit and Go version.
-dist: ## build the release artifacts in bin/dist: static binaries, packages, images, the Helm chart, the npm package and checksums
+dist dist-test vuln-check: export GOTOOLCHAIN := $(RELEASE_GO)
+
+# The build is reproducible for a given commit.
+dist: ## build the release artifacts in bin/dist: static binaries, packages, images, the Helm chart, the npm package, SBOMs and checksums
 	@grep -qxE '[0-9]+\.[0-9]+\.[0-9]+(-[0-9a-z.]+)?' <<<'$(VERSION)' || { echo "VERSION is $(VERSION); use the form 1.2.3 or 1.2.3-rc.1"; exit 1; }
 	@rm -rf $(DIST); mkdir -p $(DIST)
 	@for p in $(PLATFORMS); do \
 		echo "building $(DIST)/strandline-$${p/\//-}"; \
 		GOOS=$${p%/*} GOARCH=$${p#*/} $(BUILD) -ldflags '-s -w $(LDFLAGS)' -o $(DIST)/strandline-$${p/\//-} ./cmd/strandline; \
 	done
-	@NFPM=$(NFPM) DIST=$(DIST) cmd/strandline/package/packages.sh '$(VERSION)'
+	@NFPM=$(NFPM) DIST=$(DIST) PLATFORMS='$(PLATFORMS)' cmd/strandline/package/packages.sh '$(VERSION)'
 	@cd $(DIST) && sha256sum * >SHA256SUMS
 
 # The tests run in their own namespaces, so that they leave no mounts or ports behind.
@@ -91,6 +96,10 @@ dist-test: dist ## verify that dist is reproducible, then install and run its ar
 	diff $(DIST)/SHA256SUMS $(CACHE)/dist/SHA256SUMS
 	@rm -r $(CACHE)/dist
 	go test -count=1 -v -exec 'unshare --mount --net' ./cmd/strandline/package -args -dist $(abspath $(DIST))
+
+# This is not part of check, because its result depends on the day, and it requires access to vuln.go.dev.
+vuln-check: ## fail if the code calls a function with a known vulnerability, when built with the toolchain of releases
+	go run $(GOVULNCHECK) ./...
 
 FAIL_IN_CI := [ "$${CI:-}" != true ]
 

@@ -8,6 +8,9 @@ permissions:
   contents: read
 
 jobs:
+  vulnerabilities:
+    uses: ./.github/workflows/vulnerabilities.yml
+
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 90
@@ -24,7 +27,7 @@ jobs:
           fi
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version-file: go.mod # make dist downloads its own toolchain
           cache: false # a release is built only from source
       - run: make dist
       - uses: actions/upload-artifact@v4
@@ -35,7 +38,7 @@ jobs:
 
   # This job is separate so that the build tools cannot write to the repository.
   draft:
-    needs: build
+    needs: [build, vulnerabilities]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     permissions:

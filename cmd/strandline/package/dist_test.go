@@ -3,6 +3,7 @@ package dist
 import (
 	"bytes"
 	"crypto/x509"
+	"debug/buildinfo"
 	"flag"
 	"io"
 	"net/http"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/stretchr/testify/require"
 )
 
 var folder = flag.String("dist", "", "folder that `make dist` filled; `make dist-test` gives it")
@@ -139,6 +141,23 @@ func TestChecksums(t *testing.T) {
 	cmd.Dir = *folder
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestSBOM(t *testing.T) {
+	platform := runtime.GOOS + "-" + runtime.GOARCH
+	binary := released(t, "strandline-"+platform)
+	info, err := buildinfo.ReadFile(binary)
+	require.NoError(t, err)
+	require.Equal(t, os.Getenv("GOTOOLCHAIN"), info.GoVersion)
+	require.NotEmpty(t, info.Deps)
+
+	sbom, err := os.ReadFile(released(t, "strandline-sbom-"+platform+".cdx.json"))
+	require.NoError(t, err)
+	checksum, _, _ := strings.Cut(command(t, "sha256sum", binary), " ")
+	require.Contains(t, string(sbom), checksum)
+	for _, module := range info.Deps {
+		require.Contains(t, string(sbom), `"name": "`+module.Path+`"`)
 	}
 }
 

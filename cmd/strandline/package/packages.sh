@@ -1,6 +1,6 @@
 #!/bin/bash
-# Builds packages and images from the binaries in $DIST, using the nfpm module $NFPM, and packs the Helm chart and the
-# browser client. $1 is the semantic version. `make dist` runs this script.
+# Builds packages, images and SBOMs from the binaries for $PLATFORMS in $DIST, using the nfpm module $NFPM, and packs the
+# Helm chart and the browser client. $1 is the semantic version. `make dist` runs this script.
 set -euo pipefail
 
 host=$DIST/strandline-$(go env GOHOSTOS)-$(go env GOHOSTARCH)
@@ -30,3 +30,9 @@ for binary in "$DIST"/strandline-linux-*; do
 	done
 done
 go run ./cmd/strandline/package/image --dist "$DIST" --tag "strandline:$1" --created "$SOURCE_DATE_EPOCH"
+
+for platform in $PLATFORMS; do
+	suffix=${platform/\//-}
+	go run ./cmd/strandline/package/sbom --binary "$DIST/strandline-$suffix" --version "$1" --created "$SOURCE_DATE_EPOCH" \
+		>"$DIST/strandline-sbom-$suffix.cdx.json"
+done
