@@ -15,4 +15,4 @@ configMapGenerator:
   files: [strandline.yml, prometheus.yml]
 images:
 - name: strandline
-  newTag: 0.7.0
+  newTag: 0.8.0

@@ -51,7 +51,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: strandline
-        image: "strandline:0.7.0"
+        image: "strandline:0.8.0"
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false

@@ -82,7 +82,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: rollout
-        image: "strandline:0.7.0"
+        image: "strandline:0.8.0"
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false
