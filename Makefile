@@ -98,8 +98,8 @@ dist-test: dist ## verify that dist is reproducible, then install and run its ar
 	go test -count=1 -v -exec 'unshare --mount --net' ./cmd/strandline/package -args -dist $(abspath $(DIST))
 
 # This is not part of check, because its result depends on the day, and it requires access to vuln.go.dev.
-vuln-check: ## fail if the code calls a function with a known vulnerability, when built with the toolchain of releases
-	go run $(GOVULNCHECK) ./...
+vuln-check: ## fail if a release would call a function with a known vulnerability; ARGS='-db URL' selects a mirror of the database
+	go run $(GOVULNCHECK) $(ARGS) ./...
 
 FAIL_IN_CI := [ "$${CI:-}" != true ]
 
