@@ -93,7 +93,7 @@ func (b *bootstrap) requestAdmission(ctx context.Context, me *self, member strin
 	if err != nil {
 		return nil, err
 	}
-	if reportsOutdated(peer.Protocol, peer.Level, peer.Held) {
+	if isOutdated(peer.Protocol) {
 		return nil, outdatedReason(peer.Name)
 	}
 	if err := b.adoptClusterShards(&peer); err != nil {
@@ -116,7 +116,7 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	if err := json.Unmarshal(data, &e); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrMessage, err)
 	}
-	if reportsOutdated(e.Protocol, e.Level, e.Held) {
+	if isOutdated(e.Protocol) {
 		return nil, fmt.Errorf("%w: %w", ErrIdentity, outdatedReason(e.Name))
 	}
 	m := n.clusterMap.Current()

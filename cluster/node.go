@@ -302,6 +302,7 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 		Errors: answeredErrors,
 
 		RequireProtocol: n.requireProtocol,
+		AcceptProtocol:  acceptProtocol,
 		Traffic:         n.traffic.with,
 	}
 }

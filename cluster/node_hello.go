@@ -19,7 +19,7 @@ type helloAnswer struct {
 	Now       int64  `json:"now,omitempty"`   // by its clock, in milliseconds
 	Level     int    `json:"level,omitempty"` // of log entries, the newest that it understands
 	Held      bool   `json:"held,omitempty"`  // max-feature-level limits Level
-	// Protocol is the node's wire.ProtocolVersion. Version 0.6.0 omits it.
+	// Protocol is the node's wire.ProtocolVersion. Releases before 0.7.0 omit it.
 	Protocol uint64 `json:"protocol,omitempty"`
 	// LevelHold is set in the week after the node was upgraded.
 	LevelHold *engine.LevelHold `json:"levelHold,omitempty"`

@@ -6,21 +6,24 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // An outdated node runs a release that is older than oldestPeerRelease. It cannot join, and no node joins through it.
 // If it is already a member, it counts as down in both directions, so it cannot stop the other members:
 //
-//  1. It responds without sending rpc.KindProtocol. The links to it then fail all requests.
+//  1. Its rpc.KindProtocol has an older version, or it responds without that message. The links to it then fail all requests.
 //  2. A probe records that failure, and this node then rejects its requests.
 //
 // This node does not exit, because one outdated member could then stop the whole cluster. If this node was upgraded too
 // early itself, it has no quorum and stays unready.
 
-// oldestPeerRelease is the oldest release that can share a cluster with this one.
-const oldestPeerRelease = "0.6.0"
+// The oldest release that can share a cluster with this one, and its wire.ProtocolVersion.
+const (
+	oldestPeerRelease  = "0.7.0"
+	oldestPeerProtocol = 2
+)
 
 // errOutdated follows the name of an outdated node.
 var errOutdated = errors.New("runs a version of strandline older than " + oldestPeerRelease +
@@ -42,12 +45,11 @@ func (n *Node) requireProtocol(to string) error {
 	return outdatedError(to)
 }
 
-// reportsOutdated reports whether a hello or a join request is from an outdated node. Version 0.6.0 has no protocol version in
-// these messages, and differs from earlier releases only in its feature level. A node whose level is held is therefore
-// recognized only once it is a member.
-func reportsOutdated(protocol uint64, level int, held bool) bool {
-	return protocol == 0 && !held && level < engine.LevelWebhooksAndTemporality
-}
+// acceptProtocol implements rpc.LinkOptions.AcceptProtocol.
+func acceptProtocol(body []byte) bool { return !isOutdated(wire.Decode(body).Protocol().Version) }
+
+// isOutdated reports whether a protocol version is that of an outdated node. The version is 0 if a message omits it.
+func isOutdated(protocol uint64) bool { return protocol < oldestPeerProtocol }
 
 // outdatedMembers has the members that were outdated at their latest probe. It is safe for concurrent use.
 type outdatedMembers struct {

@@ -45,6 +45,9 @@ type LinkOptions struct {
 	// RequireProtocol is called before Greet, and may be nil. If it returns an error, the peer must send KindProtocol before
 	// its first response. Otherwise, the link counts as disconnected, and its requests fail with that error.
 	RequireProtocol func(to string) error
+	// AcceptProtocol reports whether the body of a KindProtocol is acceptable. If it is not, the link behaves as if the peer
+	// had not sent the message. If AcceptProtocol is nil, every body is acceptable.
+	AcceptProtocol func(body []byte) bool
 	// Gone is called when the host of a node says that nobody listens there any more.
 	Gone func(to string)
 	// Warn tells whether it may be warned now of nodes that refuse this one.
@@ -183,8 +186,10 @@ func (l *Link) session(ctx context.Context, tried func()) error {
 	silent := ErrHungUp
 	err = w.Read(func(m *Message) {
 		if m.Kind == KindProtocol { // not a response, so it does not show that the peer handles requests
-			l.setProtocol(m.Data)
-			errNoProtocol = nil
+			if l.o.AcceptProtocol == nil || l.o.AcceptProtocol(m.Data) {
+				l.setProtocol(m.Data)
+				errNoProtocol = nil
+			}
 			return
 		}
 		silent = nil
