@@ -19,12 +19,9 @@ type entrant struct {
 	Address     string `json:"address"`
 	HTTP        string `json:"http"`
 	Shards      int    `json:"shards"`
-	// PairLabel is the label that the data directory excludes from sharding. The node adopts that of the cluster, but
-	// version 0.6.0 requires the field.
-	PairLabel string `json:"pairLabel"`
-	Protocol  uint64 `json:"protocol,omitempty"` // as in helloAnswer
-	Level     int    `json:"level,omitempty"`    // as in helloAnswer
-	Held      bool   `json:"held,omitempty"`     // as in helloAnswer
+	Protocol    uint64 `json:"protocol,omitempty"` // as in helloAnswer
+	Level       int    `json:"level,omitempty"`    // as in helloAnswer
+	Held        bool   `json:"held,omitempty"`     // as in helloAnswer
 
 	SeriesCapacity int `json:"seriesCapacity,omitempty"` // as in placement.NodeRecord
 	// Topology is recorded together with the membership, so that the node gets no vote or replica before its zone is
@@ -100,7 +97,7 @@ func (b *bootstrap) requestAdmission(ctx context.Context, me *self, member strin
 		return nil, err
 	}
 	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: b.opts.Advertise, HTTP: b.opts.HTTP, Shards: b.storage.replicas.Len(),
-		PairLabel: b.storage.replicas.PairLabel(), Protocol: wire.ProtocolVersion, Level: b.storage.newestLevel(), Held: b.storage.held(),
+		Protocol: wire.ProtocolVersion, Level: b.storage.newestLevel(), Held: b.storage.held(),
 		SeriesCapacity: b.opts.SeriesCapacity, Topology: b.opts.topology()})
 	if err != nil {
 		return nil, err

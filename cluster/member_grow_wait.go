@@ -16,8 +16,7 @@ import (
 // therefore become ready only when they can serve requests.
 const conversionGrace = 3 * time.Second
 
-// conversionNotice is the body of the hellos that a node with standalone data sends after conversionGrace. Version 0.6.0
-// ignores it.
+// conversionNotice is the body of the hellos that a node with standalone data sends after conversionGrace.
 type conversionNotice struct {
 	Awaited []string `json:"awaited"` // the peers that did not respond to the previous hellos
 }

@@ -198,13 +198,6 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	switch m.Kind {
 	case rpc.KindAppend, rpc.KindAnnounce, rpc.KindHeartbeat, rpc.KindVote, rpc.KindPreVote, rpc.KindInstall, rpc.KindTimeoutNow:
 		g.trans.Receive(m, respond)
-	case rpc.KindWrite: // from version 0.6.0
-		s, op, err := stamped(m.Data)
-		if err != nil {
-			respond(nil, err)
-			return
-		}
-		g.submit(forwardedProposal(s, op, respond))
 	case rpc.KindCut:
 		go func() { respond(n.answerCut(ctx, from, m.Group, m.Data)) }()
 	case rpc.KindFetch:

@@ -14,12 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // TestMalformedRequests: whatever a peer asks, a node answers each request once, goes on, and so
@@ -34,10 +32,10 @@ func TestMalformedRequests(t *testing.T) {
 		defer b.Close()
 		w := rpc.NewWire(a, &rpc.Buffers{})
 		kinds := []rpc.Kind{
-			rpc.KindTerms, rpc.KindReadIndex, rpc.KindLeader, rpc.KindConfig, rpc.KindAllow, rpc.KindVerify, rpc.KindHashOf, rpc.KindSync, rpc.KindSelect, rpc.KindRead, rpc.KindClose, rpc.KindNames,
-			rpc.KindStatus, rpc.KindHolds, rpc.KindOffer, rpc.KindRelease, rpc.KindFeed, rpc.KindFeedPoll, rpc.KindFeedNudge, rpc.KindFeedClose, rpc.KindAsk, rpc.KindWork, rpc.KindWorkPoll,
+			rpc.KindTerms, rpc.KindReadIndex, rpc.KindLeader, rpc.KindConfig, rpc.KindAllow, rpc.KindVerify, rpc.KindHashOf, rpc.KindSync, rpc.KindNames,
+			rpc.KindStatus, rpc.KindHolds, rpc.KindOffer, rpc.KindRelease, rpc.KindFeed, rpc.KindFeedPoll, rpc.KindFeedNudge, rpc.KindFeedClose, rpc.KindAsk, rpc.KindWorkPoll,
 			rpc.KindWorkEnd, rpc.KindCut, rpc.KindNode, rpc.KindTails, rpc.KindFetch, rpc.KindAskNode, rpc.KindHeartbeats, rpc.KindTails + 50,
-			rpc.KindOpenSelect, rpc.KindOpenFragment, rpc.KindOpenQuery, rpc.KindNext, rpc.KindEnd,
+			rpc.KindOpenSelect, rpc.KindOpenFragment, rpc.KindNext, rpc.KindEnd,
 		}
 		g := &gibberish{rand.New(rand.NewPCG(3, 4)), n.life}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -141,16 +139,5 @@ func TestStrangersFrames(t *testing.T) {
 			}
 			_ = theirs.Close()
 		}
-	})
-}
-
-// TestDelegatedQueryIsRejected checks the error with which a node of release 0.6.0 evaluates a query itself.
-func TestDelegatedQueryIsRejected(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := newTrio(t, Options{})
-		c.mustWrite("n1", 0, 1)
-		_, err := c.nodes["n1"].node.peers.Link("n2").Call(t.Context(), rpc.KindOpenQuery, 0, wire.PutOpen(&wire.Open{ID: 1}))
-		require.ErrorIs(t, err, model.ErrUnavailable)
-		require.ErrorContains(t, err, "does not evaluate delegated queries")
 	})
 }

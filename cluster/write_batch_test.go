@@ -138,24 +138,6 @@ func TestBatchWithWrongLeader(t *testing.T) {
 	})
 }
 
-// Version 0.6.0 sends rpc.KindWrite when it relays a write, and until it knows the leader's protocol version.
-func TestUnbatchedWriteOfRelease(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := newTrio(t, Options{})
-		leader, follower := c.leaderOf(0)
-		g := c.nodes[leader].node.groups.get(0)
-		last := g.raft.LastIndex()
-		p := &proposal{stamp: stamp{term: g.raft.CurrentTerm(), life: 1, number: 1}, op: unlimited(c.lateSeries(0))}
-		b, err := c.nodes[follower].node.peers.Call(t.Context(), leader, rpc.KindWrite, 0, p.put(nil))
-		require.NoError(t, err)
-		d := wire.Decode(b)
-		index, result := d.Outcome()
-		require.NoError(t, d.End())
-		require.Equal(t, last+1, index)
-		require.Empty(t, result.Refused)
-	})
-}
-
 // Operations that exceed maxBatchBytes together are sent in several messages, and each gets its own result.
 func TestLargeBatch(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

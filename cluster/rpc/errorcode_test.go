@@ -46,7 +46,7 @@ func TestErrorCodes(t *testing.T) {
 				go func() { _ = w.Write() }()
 				go func() { _ = w.Read(func(m *Message) { w.Responder(ctx, m)(nil, c.sent) }) }()
 
-				_, err := l.Call(ctx, KindRead, 2, nil)
+				_, err := l.Call(ctx, KindNext, 2, nil)
 				require.ErrorIs(t, err, c.want)
 				require.EqualError(t, err, c.text)
 				require.Equal(t, ErrorCode(known, c.want.Error()), ErrorCode(known, err.Error()), "the code of the relayed error")
@@ -74,7 +74,7 @@ func TestCallCanceledByALimitDoesNotBlameThePeer(t *testing.T) {
 			go func() { _ = w.Write() }()
 			go func() { _ = w.Read(func(*Message) { cancel(cause) }) }()
 
-			_, err := l.Call(ctx, KindRead, 2, nil)
+			_, err := l.Call(ctx, KindNext, 2, nil)
 			require.ErrorIs(t, err, cause)
 			require.Equal(t, blamed, errors.Is(err, model.ErrUnavailable), err)
 		})

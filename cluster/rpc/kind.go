@@ -27,9 +27,9 @@ const (
 	KindVerify          // puts a mark into a shard's log; repair_marks.go
 	KindHashOf          // what a replica hashed at a mark; repair_marks.go
 	KindSync            // brings replicas to what a read wants; internal/reads/sync.go
-	KindSelect          // opens a selection, and is sent only by version 0.6.0; internal/reads/released_serve.go
-	KindRead            // samples of such a selection
-	KindClose           // ends such a selection
+	KindSelect          // Deprecated: no supported release sends it. Use KindOpenSelect.
+	KindRead            // Deprecated: no supported release sends it. Use KindNext.
+	KindClose           // Deprecated: no supported release sends it. Use KindEnd.
 	KindNames           // label names and values, and exemplars; internal/reads/serve.go
 	KindStatus          // how a node's replicas are; node_status.go
 	KindHolds           // whether a node has files of a replica
@@ -41,15 +41,15 @@ const (
 	KindFeedNudge       // makes the poll that waits answer now
 	KindFeedClose       // ends a feed
 	KindAsk             // a request of the HTTP API that this node answers; node_ask.go
-	KindWork            // starts a query fragment, and is sent only by version 0.6.0; internal/reads/released_serve.go
-	KindWorkPoll        // waits a little for the work's result; internal/reads/work.go
-	KindWorkEnd         // ends the work
+	KindWork            // Deprecated: no supported release sends it. Use KindOpenFragment.
+	KindWorkPoll        // waits briefly for the result of KindCut; internal/reads/work.go
+	KindWorkEnd         // cancels the task that KindCut has started
 	KindCut             // starts to flush and offer a shard; KindWorkPoll returns the result
 	KindRelay           // Deprecated: no supported release sends it. Use KindRelayed.
 	KindAnnounce        // a KindAppend without entries: what is committed; internal/transport/transport.go
 	KindNode            // what the map says of a node; member_replaced.go
 	KindTails           // a node's last log positions; logrecovery.go
-	KindWrite           // as KindRelayed, to the leader; is sent only by version 0.6.0
+	KindWrite           // Deprecated: no supported release sends it. Use KindWrites.
 	KindRelayed         // one operation of a node that cannot reach the leader; write_fence.go
 	KindStart           // the sender's WAL position; logrecovery_rollback.go
 	KindTrace           // which trace the next message belongs to; span.go of this package
@@ -71,7 +71,7 @@ const (
 
 	KindOpenSelect   // opens a read stream for selections; ../internal/wire/FORMAT.md has this and the following
 	KindOpenFragment // opens a read stream for the result of a query fragment
-	KindOpenQuery    // a query that a node of release 0.6.0 delegates; it is rejected
+	KindOpenQuery    // Deprecated: no supported release sends it.
 	KindNext         // the next page of a read stream
 	KindEnd          // closes a read stream, or one of its cursors
 )
@@ -83,7 +83,7 @@ func (k Kind) soon() bool {
 }
 
 // written reports whether a kind of request is a forwarded write.
-func (k Kind) written() bool { return k == KindWrite || k == KindWrites || k == KindRelayed }
+func (k Kind) written() bool { return k == KindWrites || k == KindRelayed }
 
 // Unstamped returns the kind that early releases used in place of KindWrite or KindRelayed.
 //
@@ -96,4 +96,4 @@ func (k Kind) Unstamped() Kind {
 }
 
 // logged reports whether the response to a request waits for a WAL sync.
-func (m *Message) logged() bool { return m.Kind == KindAppend || m.Kind == KindWrite }
+func (m *Message) logged() bool { return m.Kind == KindAppend }

@@ -31,7 +31,7 @@ func TestOrigin(t *testing.T) {
 	longest := strings.Repeat("x", model.MaxRequestID)
 	var frame []byte
 	for _, id := range []string{"a", "", longest + "x", "succeeds"} {
-		m := &Message{Kind: KindWrite, Data: []byte(id)}
+		m := &Message{Kind: KindWrites, Data: []byte(id)}
 		linkOver(nil).Trace(OriginOf(context.WithValue(t.Context(), model.RequestKey{}, id)), m)
 		frame = m.append(frame)
 	}
@@ -51,8 +51,8 @@ func TestOrigin(t *testing.T) {
 
 // TestOriginBytes: earlier versions need messages of the number 0, and the trace last.
 func TestOriginBytes(t *testing.T) {
-	got := (&Message{Kind: KindWrite, ID: 7, Group: 3, request: "r", trace: []byte("t")}).append(nil)
-	want := []byte{byte(KindRequest), 0, 0, 1, 'r', byte(KindTrace), 0, 0, 1, 't', byte(KindWrite), 7, 3, 0}
+	got := (&Message{Kind: KindWrites, ID: 7, Group: 3, request: "r", trace: []byte("t")}).append(nil)
+	want := []byte{byte(KindRequest), 0, 0, 1, 'r', byte(KindTrace), 0, 0, 1, 't', byte(KindWrites), 7, 3, 0}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
@@ -62,11 +62,11 @@ func TestOriginBytes(t *testing.T) {
 func TestRuleMark(t *testing.T) {
 	var frame []byte
 	for _, ctx := range []context.Context{WithRule(t.Context()), t.Context()} {
-		m := &Message{Kind: KindSelect}
+		m := &Message{Kind: KindOpenSelect}
 		linkOver(nil).Trace(OriginOf(ctx), m)
 		frame = m.append(frame)
 	}
-	if want := []byte{byte(KindRequest), 0, 1, 0, byte(KindSelect), 0, 0, 0, byte(KindSelect), 0, 0, 0}; !slices.Equal(frame, want) {
+	if want := []byte{byte(KindRequest), 0, 1, 0, byte(KindOpenSelect), 0, 0, 0, byte(KindOpenSelect), 0, 0, 0}; !slices.Equal(frame, want) {
 		t.Errorf("got %v, want %v", frame, want)
 	}
 	var marks []bool

@@ -17,10 +17,10 @@ const traceBytes, spanBytes = 16, 8
 
 // tasks names what is asked of other nodes for a user's request, or for a move.
 var tasks = map[Kind]string{
-	KindSync: "wait for consistency", KindSelect: "select series", KindRead: "read samples", KindNames: "list labels",
-	KindWrite: "write", KindWrites: "write", KindRelayed: "relay write", KindWork: "aggregate", KindWorkPoll: "wait for aggregation", KindAsk: "forward API request",
+	KindSync: "wait for consistency", KindNames: "list labels",
+	KindWrites: "write", KindRelayed: "relay write", KindWorkPoll: "wait for flush", KindAsk: "forward API request",
 	KindChange: "change membership", KindVerify: "mark Raft log", KindChanges: "check for changes",
-	KindOpenSelect: "select series", KindOpenFragment: "aggregate", KindOpenQuery: "evaluate query", KindNext: "read page",
+	KindOpenSelect: "select series", KindOpenFragment: "aggregate", KindNext: "read page",
 }
 
 // Trace has a request that is about to be sent tell the peer of its origin, and begins its span if
@@ -36,7 +36,7 @@ func (l *Link) Trace(o Origin, m *Message) (end func(error)) {
 	}
 	_, s := parent.TracerProvider().Tracer("strandline/cluster").Start(trace.ContextWithSpan(context.Background(), parent),
 		"node "+l.to+": "+tasks[m.Kind], trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attribute.String("server.address", l.to)))
-	if m.Kind.written() && m.Kind != KindWrites {
+	if m.Kind == KindRelayed {
 		s.SetAttributes(attribute.Int64("strandline.group", int64(m.Group)))
 	}
 	traceID, spanID := s.SpanContext().TraceID(), s.SpanContext().SpanID()

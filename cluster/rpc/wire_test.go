@@ -141,7 +141,7 @@ func TestMaxQueued(t *testing.T) {
 	w := NewWire(a, &Buffers{MaxQueued: 1500})
 	defer w.Close()
 	for i, want := range []error{nil, nil, errQueueFull} {
-		if err := w.Send(&Message{Kind: KindWrite, Data: make([]byte, 1000)}); !errors.Is(err, want) {
+		if err := w.Send(&Message{Kind: KindWrites, Data: make([]byte, 1000)}); !errors.Is(err, want) {
 			t.Errorf("message %d: got %v, want %v", i, err, want)
 		}
 	}

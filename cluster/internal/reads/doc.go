@@ -5,7 +5,7 @@
 // remote read, and serve.go its server. Each node divides a large selection into pieces, and the reader merges them,
 // so it holds one piece per node. preferred.go spreads the remote reads over the replicas. If a result can be computed
 // per shard, the nodes return partial results instead of samples (fragment.go). Both use read streams (stream.go and
-// stream_serve.go). released_serve.go serves the reads that version 0.6.0 sends while it reconnects.
+// stream_serve.go).
 //
 // A shard is read from another node if:
 //

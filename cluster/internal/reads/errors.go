@@ -35,8 +35,8 @@ var errClosed = fmt.Errorf("%w: the read is closed", model.ErrUnavailable)
 // errFeed means that a feed was closed: explicitly, with its connection, or because it was not polled.
 var errFeed = fmt.Errorf("%w: the feed is closed", model.ErrUnavailable)
 
-// errNoWork means that a fragment is unknown or has expired.
-var errNoWork = fmt.Errorf("%w: unknown query fragment", model.ErrUnavailable)
+// errNoWork means that a task of StartWork is unknown or has expired.
+var errNoWork = fmt.Errorf("%w: the flush for the backup is unknown or has expired", model.ErrUnavailable)
 
 // errNoWorker means that Service.Work has not been called yet.
 var errNoWorker = fmt.Errorf("%w: this node is not ready to evaluate query fragments", model.ErrUnavailable)

@@ -25,23 +25,21 @@ const (
 
 // server reads from the local replicas, for this node and for others.
 type server struct {
-	life       uint64 // of this node; see Source
-	replicas   *engine.Replicas
-	holdsAll   func(shards []int) bool // reports whether the local replicas of the shards serve reads
-	budget     *budget.Budget
-	streams    *handles[*stream]
-	selections *handles[*selection] // see released_serve.go
-	works      *handles[*work]
-	worker     atomic.Pointer[model.FragmentFunc]
-	worked     prometheus.Counter // counts the fragments of other nodes
+	life     uint64 // of this node; see Source
+	replicas *engine.Replicas
+	holdsAll func(shards []int) bool // reports whether the local replicas of the shards serve reads
+	budget   *budget.Budget
+	streams  *handles[*stream]
+	works    *handles[*work]
+	worker   atomic.Pointer[model.FragmentFunc]
+	worked   prometheus.Counter // counts the fragments of other nodes
 }
 
 func newServer(life uint64, replicas *engine.Replicas, holdsAll func([]int) bool, b *budget.Budget, worked prometheus.Counter) *server {
 	return &server{
 		life: life, replicas: replicas, holdsAll: holdsAll, budget: b, worked: worked,
-		streams:    newHandles("reads", maxStreams, (*stream).close),
-		selections: newHandles("selections", maxStreams, (*selection).close),
-		works:      newHandles("query fragments", maxWorks, (*work).close),
+		streams: newHandles("reads", maxStreams, (*stream).close),
+		works:   newHandles("backup flushes", maxWorks, (*work).close),
 	}
 }
 
@@ -117,29 +115,19 @@ func (x *selection) turnTo(piece int) (err error) {
 	return err
 }
 
-// openSelect is the openFunc for rpc.KindOpenSelect.
+// openSelect is the openFunc for rpc.KindOpenSelect. It returns no cursors if the selections would have too many series.
 func (l *server) openSelect(ctx context.Context, o *wire.Open) ([]byte, []cursor, error) {
 	d := wire.Decode(o.Body)
 	s := d.SelectBody()
 	if err := d.End(); err != nil {
 		return nil, nil, err
 	}
-	var cursors []cursor
-	page, _, err := l.openSelections(ctx, o.Shards, s, func(dst []byte, x *selection) []byte {
-		cursors = append(cursors, x)
-		return wire.PutStream(wire.PutUvarints(dst, uint64(len(x.series))), x.stream)
-	})
-	return page, cursors, err
-}
 
-// openSelections returns the first page for another node, in which describe encodes each selection. The caller must
-// close the selections. There are none if they would have too many series.
-func (l *server) openSelections(ctx context.Context, shards []int, s *wire.Select, describe func([]byte, *selection) []byte) ([]byte, []*selection, error) {
 	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("select ", s.Requests[0].Matchers)))
 	if err != nil {
 		return nil, nil, err
 	}
-	sels, err := l.loadSelections(ctx, shards, s)
+	sels, err := l.loadSelections(ctx, o.Shards, s)
 	if err != nil {
 		read.Close()
 		if tooManySeries(err) {
@@ -148,15 +136,18 @@ func (l *server) openSelections(ctx context.Context, shards []int, s *wire.Selec
 		return nil, nil, err
 	}
 	read.Yield()
+
 	page := wire.PutBool(nil, false)
-	for _, x := range sels {
-		page = describe(page, x)
+	cursors := make([]cursor, len(sels))
+	for i, x := range sels {
+		cursors[i] = x
+		page = wire.PutStream(wire.PutUvarints(page, uint64(len(x.series))), x.stream)
 	}
 	for i := 0; i < len(sels) && len(page) <= PageBytes; i++ {
 		page = appendKeys(page, sels[i].series)
 	}
 	bindToRead(ctx, sels)
-	return page, sels, nil
+	return page, cursors, nil
 }
 
 // loadSelections returns a selection for each request, with its first piece.

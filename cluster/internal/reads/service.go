@@ -2,7 +2,6 @@ package reads
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -120,9 +118,6 @@ func WithPeer(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, peerKey{}, name)
 }
 
-// errNoDelegation makes a node of release 0.6.0 evaluate a query itself, and stop delegating to this node for a minute.
-var errNoDelegation = fmt.Errorf("%w: this node does not evaluate delegated queries", model.ErrUnavailable)
-
 // Handle is a peers.Handler. It returns false, and does not respond, if the request is not for this package.
 func (svc *Service) Handle(ctx context.Context, from *rpc.Wire, m *rpc.Message, respond func([]byte, error)) bool {
 	switch m.Kind {
@@ -132,8 +127,6 @@ func (svc *Service) Handle(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 		svc.handleOpen(ctx, from, m, respond, svc.local.openSelect)
 	case rpc.KindOpenFragment:
 		svc.handleOpen(ctx, from, m, respond, svc.local.openFragment)
-	case rpc.KindOpenQuery:
-		respond(nil, errNoDelegation)
 	case rpc.KindNext:
 		go func() { withFailover(respond)(svc.local.handleNext(from, m.Data)) }()
 	case rpc.KindEnd:
@@ -155,7 +148,7 @@ func (svc *Service) Handle(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	case rpc.KindWorkEnd:
 		respond(svc.local.works.handleEnd(from, m.Data))
 	default:
-		return svc.handleReleased(ctx, from, m, respond)
+		return false
 	}
 	return true
 }
@@ -163,12 +156,11 @@ func (svc *Service) Handle(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 // Disconnect closes everything that another node has opened on a connection.
 func (svc *Service) Disconnect(from *rpc.Wire) {
 	svc.local.streams.end(0, from)
-	svc.local.selections.end(0, from)
 	svc.feedServer.feeds.end(0, from)
 	svc.local.works.end(0, from)
 }
 
 // OpenHandles returns the numbers of reads and feeds that other nodes have open.
 func (svc *Service) OpenHandles() (reads, feeds int) {
-	return svc.local.streams.count() + svc.local.selections.count() + svc.local.works.count(), svc.feedServer.feeds.count()
+	return svc.local.streams.count() + svc.local.works.count(), svc.feedServer.feeds.count()
 }

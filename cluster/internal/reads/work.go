@@ -9,7 +9,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
-// This file runs tasks whose results another node polls for: the flushes of backups, and the fragments of released_serve.go.
+// This file runs tasks whose results another node polls for: the flushes of backups.
 
 const maxWorks = 256 // maximum number of concurrent tasks for other nodes
 
@@ -47,17 +47,13 @@ func (x *work) close() {
 
 // StartWork runs do in the background for another node, which receives the result with AwaitWork.
 func (svc *Service) StartWork(ctx context.Context, from *rpc.Wire, id uint64, do func(context.Context) ([]byte, error)) ([]byte, error) {
-	return svc.local.startWork(ctx, from, id, 0, do)
+	return svc.local.startWork(ctx, from, id, do)
 }
 
-// startWork runs do in the background, with the timeout left unless that is 0, and responds like resultOf.
-func (l *server) startWork(ctx context.Context, from *rpc.Wire, id uint64, left time.Duration, do func(context.Context) ([]byte, error)) ([]byte, error) {
+// startWork runs do in the background, and responds like resultOf.
+func (l *server) startWork(ctx context.Context, from *rpc.Wire, id uint64, do func(context.Context) ([]byte, error)) ([]byte, error) {
 	x := &work{done: make(chan struct{})}
-	if left > 0 {
-		ctx, x.cancel = context.WithTimeout(ctx, left)
-	} else {
-		ctx, x.cancel = context.WithCancel(ctx)
-	}
+	ctx, x.cancel = context.WithCancel(ctx)
 	x.idle = time.AfterFunc(workIdle, func() { l.works.end(id, from) })
 	if err := l.works.add(ctx, id, from, x); err != nil {
 		x.idle.Stop()
@@ -66,7 +62,8 @@ func (l *server) startWork(ctx context.Context, from *rpc.Wire, id uint64, left 
 	}
 	go func() {
 		defer close(x.done)
-		if x.result, x.err = do(ctx); x.err != nil && ctx.Err() != nil {
+		x.result, x.err = do(ctx)
+		if x.err != nil && ctx.Err() != nil {
 			x.err = fmt.Errorf("%w: %w", errNoWork, x.err)
 		}
 	}()

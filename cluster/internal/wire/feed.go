@@ -11,7 +11,7 @@ import (
 // The messages of a feed from another node:
 //
 //	KindFeed:      uvarint number (random, chosen by the client), uvarint buffer, the shards,
-//	               matchers and series limit as in KindSelect; optional flag: the feed replaces
+//	               matchers and series limit as in PutSelect; optional flag: the feed replaces
 //	               one that has ended
 //	   response:   flag: too many series match; uvarint the node's life
 //	KindFeedPoll:  uvarint number

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-	"strconv"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -204,13 +203,9 @@ func (d *Decoder) Page(c *model.Columns, w model.Windows) (more bool) {
 	return more
 }
 
-// PutSelect encodes a list of shards and the requests for them.
-func PutSelect(dst []byte, shards []int, reqs ...*model.SelectRequest) []byte {
-	dst = PutShards(dst, shards)
-	for _, req := range reqs {
-		dst = putRequest(dst, req)
-	}
-	return dst
+// PutSelect encodes a list of shards and a request for them.
+func PutSelect(dst []byte, shards []int, req *model.SelectRequest) []byte {
+	return putRequest(PutShards(dst, shards), req)
 }
 
 func putRequest(dst []byte, req *model.SelectRequest) []byte {
@@ -222,35 +217,16 @@ func putRequest(dst []byte, req *model.SelectRequest) []byte {
 	return dst
 }
 
-// SelectRequest decodes the shards and the first request.
+// SelectRequest decodes the shards and the request.
 func (d *Decoder) SelectRequest() (shards []int, req *model.SelectRequest) {
-	return d.Shards(), d.request(nil)
+	return d.Shards(), d.request()
 }
 
-// SelectRequests decodes the shards and all requests, which end a message of rpc.KindSelect.
-func (d *Decoder) SelectRequests() (shards []int, reqs []*model.SelectRequest, together string) {
-	for shards = d.Shards(); len(reqs) == 0 || len(d.B) > 0 && !d.Bad; {
-		reqs = append(reqs, d.request(&together))
-	}
-	return shards, reqs, together
-}
-
-// matchLimit is the type of a pseudo matcher in KindSelect.
-// Its value is model.SelectRequest.Limit in decimal, and its name is the label called together.
-const matchLimit = labels.MatchNotRegexp + 1
-
-// request decodes a request, whose matchers require CompileMatchers. It accepts a limit only if together is not nil.
-func (d *Decoder) request(together *string) *model.SelectRequest {
+// request decodes a request, whose matchers require CompileMatchers.
+func (d *Decoder) request() *model.SelectRequest {
 	req := &model.SelectRequest{MinT: d.Varint(), MaxT: d.Varint(), MaxSeries: int(d.Uvarint())}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		kind, name, value := d.Uvarint(), string(d.Bytes()), string(d.Bytes())
-		if kind == uint64(matchLimit) && together != nil {
-			limit, err := strconv.Atoi(value)
-			req.Limit = limit
-			*together = name
-			d.Bad = d.Bad || err != nil || limit <= 0
-			continue
-		}
 		if kind > uint64(labels.MatchNotRegexp) { // such a matcher would panic
 			d.Bad = true
 			return req

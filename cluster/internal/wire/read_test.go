@@ -64,14 +64,14 @@ func FuzzColumns(f *testing.F) {
 func FuzzSelectRequest(f *testing.F) {
 	one := &model.SelectRequest{MinT: -1, MaxT: 9, MaxSeries: 3, Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "a", "b.*")}}
 	f.Add(PutSelect(nil, []int{1, 5}, one))
-	f.Add(PutSelect(nil, []int{5, 1}, one, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}))
+	f.Add(PutSelect(nil, []int{5, 1}, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}))
 	f.Add(PutSelect(nil, []int{5, 5}, one))
-	f.Add(PutSelect(nil, []int{5}, &model.SelectRequest{Matchers: []*labels.Matcher{one.Matchers[0], {Type: matchLimit, Name: "replica", Value: "7"}}}))
+	f.Add(PutSelect(nil, []int{5}, &model.SelectRequest{Matchers: []*labels.Matcher{one.Matchers[0], {Type: labels.MatchNotRegexp + 1, Name: "replica", Value: "7"}}}))
 	f.Add(PutSelect(nil, []int{-5}, one))
 	f.Add([]byte("\x0201000\x010\x010\x00")) // a matcher of no kind, which panics when it is asked
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := Decode(b)
-		shards, reqs, together := d.SelectRequests()
+		shards, req := d.SelectRequest()
 		if d.End() != nil {
 			return
 		}
@@ -84,7 +84,7 @@ func FuzzSelectRequest(f *testing.F) {
 		if got := Decode(PutShards(nil, shards)).Shards(); !slices.Equal(got, shards) {
 			t.Fatalf("got shards %v, want %v", got, shards)
 		}
-		checkSelectBody(t, &Select{Requests: reqs, Together: together})
+		checkSelectBody(t, &Select{Requests: []*model.SelectRequest{req}})
 	})
 }
 
@@ -187,9 +187,9 @@ func TestWindowedSeriesInSeveralPages(t *testing.T) {
 	}
 }
 
-// TestLimitIsRejectedAsMalformed checks that only rpc.KindSelect can have the pseudo matcher for a limit, which would panic elsewhere.
-func TestLimitIsRejectedAsMalformed(t *testing.T) {
-	d := Decode(PutSelect(nil, []int{0}, &model.SelectRequest{Matchers: []*labels.Matcher{{Type: matchLimit, Name: "replica", Value: "7"}}}))
+// TestUnknownMatcherTypeIsRejected checks that a matcher that would panic is not decoded.
+func TestUnknownMatcherTypeIsRejected(t *testing.T) {
+	d := Decode(PutSelect(nil, []int{0}, &model.SelectRequest{Matchers: []*labels.Matcher{{Type: labels.MatchNotRegexp + 1, Name: "replica", Value: "7"}}}))
 	if d.SelectRequest(); !errors.Is(d.End(), rpc.ErrMessage) {
 		t.Error(d.End())
 	}

@@ -51,7 +51,7 @@ func PutSelectBody(s *Select) []byte {
 func (d *Decoder) SelectBody() *Select {
 	s := &Select{Whole: d.Bool(), Together: string(d.Bytes())}
 	for len(s.Requests) == 0 || len(d.B) > 0 && !d.Bad {
-		req := d.request(nil)
+		req := d.request()
 		req.Limit = int(d.Uvarint())
 		req.Merged = d.Bool()
 		req.Narrowed = d.Strings()
