@@ -2,14 +2,10 @@ package assign
 
 import (
 	"context"
-	"errors"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/strandline-db/strandline/server/httpjson"
 )
 
 const (
@@ -124,20 +120,8 @@ func (c *coordinator) requestReport(ctx context.Context, p *peer) {
 	default:
 		r.base = p.shares
 	}
-	previousRelease := p.fullRevision != 0
-	known := p.fullRevision
-	if r.costs {
-		known = 0
-	}
 	c.request(ctx, p, func() response {
-		if !previousRelease {
-			r.report, r.err = callReport.OnNode(ctx, c.o.Cluster, p.name, reportQuery{Bases: digestsOf(r.base), Costs: r.costs})
-			rejected, ok := errors.AsType[*httpjson.StatusError](r.err)
-			previousRelease = ok && rejected.Status == http.StatusNotFound
-		}
-		if previousRelease {
-			r.report, r.err = requestFullReport(ctx, c.o.Cluster, p.name, known)
-		}
+		r.report, r.err = callReport.OnNode(ctx, c.o.Cluster, p.name, reportQuery{Bases: digestsOf(r.base), Costs: r.costs})
 		return r
 	})
 }

@@ -14,7 +14,12 @@ import (
 
 // measure makes the nodes report that each unit needs 100 bytes of a capacity.
 func (n *network) measure(capacity int64) {
-	for name := range n.members {
+	n.measureNodes(capacity, slices.Collect(maps.Keys(n.members))...)
+}
+
+// measureNodes is like measure, for only some of the nodes.
+func (n *network) measureNodes(capacity int64, names ...string) {
+	for _, name := range names {
 		sizes := map[uint64]int64{}
 		for id := range n.grants(name) {
 			sizes[id] = 100
@@ -51,10 +56,9 @@ func TestUnhealthyNodeKeepsWhatDoesNotFitElsewhere(t *testing.T) {
 	})
 }
 
-func TestPreviousReleaseIsAssumedToHaveTheSameCapacity(t *testing.T) {
+func TestUnknownCapacityIsAssumedToEqualTheOthers(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
-		n.locked(func() { n.released["n3"] = true })
-		n.measure(2000)
+		n.measureNodes(2000, "n1", "n2")
 		n.penalize("n1", 1, 1)
 		n.penalize("n2", 1, 1)
 		n.after(time.Minute, "5 5 20")

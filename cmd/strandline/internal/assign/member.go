@@ -76,7 +76,7 @@ type Member struct {
 	decision      atomic.Pointer[decision] // the last one of this node as the leader
 	mu            struct {
 		sync.Mutex
-		revision     uint64 // also numbers the grants and epochs
+		revision     uint64 // numbers the grants and epochs
 		settings     uint64
 		token        uint64 // of the latest report
 		reported     time.Time
@@ -96,7 +96,7 @@ type Member struct {
 func New(o Options) *Member {
 	m := &Member{o: o, decide: decide, subscriptions: &LeaderWork{changed: make(chan struct{}, 1)}}
 	m.owners.leader = o.Cluster
-	m.mu.revision = rand.Uint64()>>1 + 1 // so that the leader notices a restart
+	m.mu.revision = rand.Uint64()>>1 + 1 // so that the numbers do not repeat after a restart
 	m.mu.starting = true
 	for kind := range kinds {
 		m.work[kind] = &Work{m: m, kind: kind, changed: make(chan struct{}, 1), grants: map[uint64]holding{}}
@@ -208,15 +208,11 @@ func (m *Member) Calls() []httpjson.CallHandler {
 		callReport.Handle(func(_ context.Context, q reportQuery) (report, error) {
 			return m.report(q), nil
 		}),
-		callFullReport.Handle(func(_ context.Context, known uint64) (fullReport, error) {
-			return m.fullReport(known), nil
-		}),
 		callGrant.Handle(func(_ context.Context, g grant) (*struct{}, error) {
 			m.apply(g)
 			return nil, nil
 		}),
 		callOwners.Handle(m.serveOwners),
-		callOwner.Handle(m.serveOwner),
 	}
 }
 

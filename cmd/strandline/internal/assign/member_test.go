@@ -1,11 +1,9 @@
 package assign
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -33,7 +31,6 @@ type network struct {
 	penalties      map[string][kinds]int
 	offsets        map[string]time.Duration // of the clocks
 	reports        map[string]int           // number of requests for one
-	released       map[string]bool          // the nodes that respond like the previous release
 	planTime       time.Duration
 	leaderRequests int
 	largest        int // the size of the largest request or response
@@ -58,7 +55,7 @@ func simulate(t *testing.T, f func(*testing.T, *network)) {
 
 func startNetwork(t *testing.T) *network {
 	n := &network{t: t, members: map[string]*Member{}, leader: "n1", term: 1, faults: map[string]string{},
-		penalties: map[string][kinds]int{}, offsets: map[string]time.Duration{}, reports: map[string]int{}, released: map[string]bool{}}
+		penalties: map[string][kinds]int{}, offsets: map[string]time.Duration{}, reports: map[string]int{}}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n.members[name] = New(Options{Cluster: endpoint{n, name}, Node: name})
 		n.members[name].decide = n.decide
@@ -222,15 +219,7 @@ func (e endpoint) AskNode(ctx context.Context, name, path, query string) (int, [
 		time.Sleep(700 * time.Millisecond)
 		defer time.Sleep(700 * time.Millisecond)
 	}
-	var released bool
-	e.locked(func() { released = e.released[name] })
-	if released && (path == callReport.Path || path == callOwners.Path) {
-		return http.StatusNotFound, nil, nil
-	}
 	status, body := httpjson.NewCallMux(e.members[name].Calls()).Serve(ctx, path, query)
-	if released {
-		body = bytes.Replace(body, []byte(`,"HasDeltas":true`), nil, 1)
-	}
 	e.locked(func() { e.largest = max(e.largest, len(query), len(body)) })
 	return status, body, nil
 }
@@ -381,12 +370,12 @@ func TestDelayedGrantIsIgnored(t *testing.T) {
 func FuzzServe(f *testing.F) {
 	f.Add(`7`)
 	f.Add(`{"Bases": [[1, 2, 3, 4, 5]], "Costs": true}`)
-	f.Add(`{"Kind": 9, "ID": 1}`)
+	f.Add(`[{"Kind": 9, "ID": 1}]`)
 	f.Add(`{"Stop": [[1], null, [2]], "Start": [{"1": 1}]}`)
 	m := New(Options{Cluster: endpoint{&network{}, "n1"}})
 	m.decision.Store(&decision{})
 	f.Fuzz(func(t *testing.T, query string) {
-		for _, path := range []string{callReport.Path, callFullReport.Path, callGrant.Path, callOwner.Path} {
+		for _, path := range []string{callReport.Path, callGrant.Path, callOwners.Path} {
 			httpjson.NewCallMux(m.Calls()).Serve(t.Context(), path, query)
 		}
 	})

@@ -46,9 +46,6 @@ type ownerRequest struct {
 // owner returns the owner of a unit, or "" if the unit does not exist.
 func (c *ownerClient) owner(ctx context.Context, q ownerQuery) (string, error) {
 	owner, err := c.sharedOwner(ctx, q)
-	if rejection, ok := errors.AsType[*httpjson.StatusError](err); ok && rejection.Status == http.StatusNotFound {
-		owner, err = callOwner.OnLeader(ctx, c.leader, q)
-	}
 	if _, rejected := errors.AsType[*httpjson.StatusError](err); rejected {
 		return "", errUndecided
 	}
@@ -134,18 +131,6 @@ func (m *Member) serveOwners(ctx context.Context, queries []ownerQuery) ([]*stri
 		}
 	}
 	return owners, nil
-}
-
-// serveOwner serves callOwner.
-func (m *Member) serveOwner(ctx context.Context, q ownerQuery) (string, error) {
-	owners, err := m.serveOwners(ctx, []ownerQuery{q})
-	if err != nil {
-		return "", err
-	}
-	if owners[0] == nil {
-		return "", unavailable(errUndecided)
-	}
-	return *owners[0], nil
 }
 
 func unavailable(err error) error {

@@ -12,30 +12,27 @@ import (
 )
 
 func TestConcurrentConfirmationsShareARequest(t *testing.T) {
-	for released, requests := range map[bool]int{false: 1, true: 1 + testUnits} {
-		simulate(t, func(t *testing.T, n *network) {
-			n.locked(func() { n.released["n1"] = released })
-			grants := n.grants("n2")
-			var wg sync.WaitGroup
-			ctx, cancel := context.WithCancel(t.Context())
-			wg.Go(func() {
-				_, err := n.work("n2").Confirm(ctx, 0, grants[0])
-				assert.ErrorIs(t, err, context.Canceled)
-			})
-			synctest.Wait()
-			for id := range uint64(testUnits) {
-				wg.Go(func() {
-					confirmed, err := n.work("n2").Confirm(t.Context(), id, grants[id])
-					assert.NoError(t, err)
-					assert.Equal(t, grants[id] != 0, confirmed)
-				})
-			}
-			synctest.Wait()
-			cancel() // the first caller must not cancel the others
-			wg.Wait()
-			require.Equal(t, requests, n.leaderRequests)
+	simulate(t, func(t *testing.T, n *network) {
+		grants := n.grants("n2")
+		var wg sync.WaitGroup
+		ctx, cancel := context.WithCancel(t.Context())
+		wg.Go(func() {
+			_, err := n.work("n2").Confirm(ctx, 0, grants[0])
+			assert.ErrorIs(t, err, context.Canceled)
 		})
-	}
+		synctest.Wait()
+		for id := range uint64(testUnits) {
+			wg.Go(func() {
+				confirmed, err := n.work("n2").Confirm(t.Context(), id, grants[id])
+				assert.NoError(t, err)
+				assert.Equal(t, grants[id] != 0, confirmed)
+			})
+		}
+		synctest.Wait()
+		cancel() // the first caller must not cancel the others
+		wg.Wait()
+		require.Equal(t, 1, n.leaderRequests)
+	})
 }
 
 // slowLeader responds after a second with the owner at the time of the request.

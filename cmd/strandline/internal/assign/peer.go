@@ -24,7 +24,6 @@ type peer struct {
 	shares       [kinds]share   // according to its latest report
 	running      [kinds]entries // the running lists of shares, with the effect of the grants since that report
 	resync       bool           // the next report must not depend on shares
-	fullRevision uint64         // see report
 	nodes        uint64         // see report
 	costsFetched time.Time
 
@@ -110,7 +109,6 @@ func (p *peer) updateShares(r *response, known func(kind, index int, digest uint
 				var err error
 				if l, err = d.apply(shares[kind][i]); err != nil {
 					p.resync = true
-					p.fullRevision = 0
 					return err
 				}
 			}
@@ -163,7 +161,6 @@ func (p *peer) reported(response *response) {
 	if p.since.IsZero() {
 		p.since = now
 	}
-	p.fullRevision = r.fullRevision
 	p.nodes = r.Nodes
 	if response.costs {
 		p.costsFetched = now

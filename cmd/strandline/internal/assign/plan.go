@@ -114,8 +114,7 @@ func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]uni
 	return units
 }
 
-// assumeCapacities gives the nodes that have not reported a capacity, such as those of the previous release, the lowest
-// one of the others.
+// assumeCapacities gives the nodes that have not reported a capacity the lowest one of the others.
 func assumeCapacities(nodes []*node) {
 	lowest := math.Inf(1)
 	for _, n := range nodes {

@@ -18,8 +18,6 @@ var (
 	callGrant = httpjson.Call[grant, *struct{}]{Path: "/assign/grant", Timeout: requestTimeout}
 	// callOwners is sent to the leader. It returns the owner of each unit: "" if there is no such unit, and nil if that is undecided.
 	callOwners = httpjson.Call[[]ownerQuery, []*string]{Path: "/assign/owners"}
-	// callOwner is callOwners for one unit. Release 0.6.0 has only this call.
-	callOwner = httpjson.Call[ownerQuery, string]{Path: "/assign/owner"}
 )
 
 // Kind is a kind of work. Each kind is balanced separately, so their costs need not be comparable.
@@ -45,8 +43,6 @@ type report struct {
 	Nodes  uint64                       `json:",omitempty"` // the digest of the last grant.Nodes that it received
 	// Capacity is the memory for units in bytes, or 0 if it is unknown.
 	Capacity [kinds]int64 `json:",omitzero"`
-
-	fullRevision uint64 // fullReport.Revision if the node runs the previous release, and otherwise 0
 }
 
 // nodeState is the part of a report that does not describe units.
