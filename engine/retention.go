@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/retention"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -106,6 +107,14 @@ func (r *Replicas) SuspendSizeLimit() error {
 // Retention returns the recorded policy, which decides what is deleted. All of its fields are set.
 // The caller must not modify the rules.
 func (db *DB) Retention() RetentionSettings { return db.retention.Policy().Settings() }
+
+// HasHadRetentionRules reports whether any retention rule has ever been in effect in a shard of this node. The rules
+// themselves are forgotten once their samples have been removed.
+//
+// Server only.
+func (db *DB) HasHadRetentionRules() bool {
+	return slices.ContainsFunc(db.shards(), (*shard.Shard).HasHadRetentionRules)
+}
 
 // RetentionWarnings describes, as of the last maintenance run, the settings that are missing or not in
 // effect. Each warning says what to do. The caller must not modify them.

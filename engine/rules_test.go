@@ -476,3 +476,27 @@ func TestRulesStateIsBounded(t *testing.T) {
 func ruleList(rules ...model.RetentionRule) []model.RetentionRule {
 	return append([]model.RetentionRule{}, rules...)
 }
+
+func TestHasHadRetentionRulesOutlastsTheRules(t *testing.T) {
+	w := newRuleWorld(t, 30*oneDay)
+	check := func(want bool, when string) {
+		t.Helper()
+		if got := w.HasHadRetentionRules(); got != want {
+			t.Fatalf("HasHadRetentionRules() = %v %s", got, when)
+		}
+	}
+	w.fill(10)
+	w.after(25 * time.Hour)
+	check(false, "without rules")
+
+	w.set(keepRule("a", 5*oneDay))
+	w.after(2 * time.Hour)
+	w.has(4, 10, 10)
+	w.set()
+	check(true, "after the rule was removed")
+
+	w.flush()
+	w.after(time.Hour)
+	w.restart()
+	check(true, "after a restart")
+}

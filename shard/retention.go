@@ -43,6 +43,9 @@ func AppendRetentionOp(dst []byte, cut int64, rules Cutoffs) []byte {
 // RetentionRules returns the retention rules as of the last applied entry.
 func (s *Shard) RetentionRules() Cutoffs { return s.head.state().retention.Current() }
 
+// HasHadRetentionRules reports whether any retention rule has ever been in effect, as of the last applied entry.
+func (s *Shard) HasHadRetentionRules() bool { return s.head.state().retention != nil }
+
 // Current returns the rules in effect.
 func (r *Retention) Current() Cutoffs {
 	if r == nil {

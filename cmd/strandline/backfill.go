@@ -114,6 +114,12 @@ func runBackfill(cmd *cobra.Command, f *backfillFlags) (err error) {
 	}
 	s, err := f.call(cmd.Context(), http.MethodPost, "", body)
 	if err == nil {
+		if f.request.Recompute { // The user can still interrupt it.
+			for _, warning := range s.Warnings {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+			}
+		}
+
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		s, err = f.wait(ctx, s, cmd.ErrOrStderr())

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/config"
 )
 
 var backfillID = regexp.MustCompile(`"id":"(\w{26})"`)
@@ -33,6 +35,47 @@ func TestBackfillAppliesDrops(t *testing.T) {
 	require.Contains(t, backfill(100*time.Minute, 80*time.Minute), `"samplesWritten":0,"samplesKept":20`)
 	w.expect("", 200, "POST", "/api/v1/admin/drops?metric=one", "")
 	require.Contains(t, backfill(4*time.Hour, 3*time.Hour), `"state":"partial","warnings":["the results of one are not stored because the metric is dropped`)
+}
+
+func TestRecomputeWarnsOfFormerRetentionRules(t *testing.T) {
+	const warning = "retention rules are or were in effect"
+	dir := t.TempDir()
+	w := &teamIsolation{isolation: isolation{t: t}}
+	start := func(retentionRules string) (stop func() error) {
+		load := func() (*config.Config, error) {
+			return config.Load([]byte("retention-rules: "+retentionRules), testFlags(dir))
+		}
+		addr, stop := runServer(t, Config{Log: t.Output(), Settings: load})
+		w.url = "http://" + addr
+		return stop
+	}
+	backfill := func(rule, options string) (first, last string) {
+		request := strings.TrimSuffix(backfillRequest(rule, 30*time.Minute, 28*time.Minute), "}") + options + "}"
+		first = w.expect("", 202, "POST", "/api/v1/backfills", request)
+		path := "/api/v1/backfills/" + backfillID.FindStringSubmatch(first)[1]
+		return first, w.await("", path, func(text string) bool { return !strings.Contains(text, "running") })
+	}
+	requireNoWarning := func(rule, options string) {
+		_, status := backfill(rule, options)
+		require.Contains(t, status, `"state":"succeeded"`)
+		require.NotContains(t, status, warning)
+	}
+
+	stop := start("[]")
+	w.expect("", 202, "POST", "/config/v1/rules/ns", "{name: g, interval: 1m, rules: [{record: total, expr: sum(load)}, {record: one, expr: vector(1)}]}")
+	w.expect("", 204, "POST", "/api/v1/import", fmt.Sprintf("load 1 %d\n", time.Now().Add(-31*time.Minute).UnixMilli()))
+	requireNoWarning("total", `,"recompute":true`)
+	require.NoError(t, stop())
+
+	require.NoError(t, start(`[{match: '{env="dev"}', keep: 1d}]`)())
+	start("[]")
+	for _, options := range []string{`,"recompute":true,"dryRun":true`, `,"recompute":true`} {
+		first, last := backfill("total", options)
+		require.Contains(t, first, warning, "the status before the first write")
+		require.Contains(t, last, `"state":"succeeded","warnings":["`+warning)
+	}
+	requireNoWarning("total", "")
+	requireNoWarning("one", `,"recompute":true`)
 }
 
 // checkBackfills requires that a backfill reads with the scope of the rule, and that only its team sees it.

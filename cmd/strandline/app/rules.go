@@ -61,7 +61,7 @@ func loadRules(c *config.Config) ([]rules.GroupSpec, error) {
 // ruleFeature applies the settings, the role of this server and the state of the cluster to the rules and SLOs.
 type ruleFeature struct {
 	featureDefaults
-	cutoff        httpjson.CallHandler
+	calls         []httpjson.CallHandler
 	subscriptions *activeAssignment // set by extendAlerts
 }
 
@@ -134,7 +134,7 @@ func (e *environment) teamDiffers(team string) bool {
 }
 
 func (r *ruleFeature) start(s *services) error {
-	r.cutoff = handleCutoff(s.store)
+	r.calls = []httpjson.CallHandler{handleCutoff(s.store), handleHadRetentionRules(s.store)}
 	s.Rules.API.NotEvaluated = standbyWarning
 	if s.env.cfg.Isolated {
 		s.Rules.API.NotEvaluated = config.IsolatedWarning
@@ -146,7 +146,7 @@ func (r *ruleFeature) start(s *services) error {
 }
 
 // Calls implements wiring.Service.
-func (r *ruleFeature) Calls() []httpjson.CallHandler { return []httpjson.CallHandler{r.cutoff} }
+func (r *ruleFeature) Calls() []httpjson.CallHandler { return r.calls }
 
 func (r *ruleFeature) startTasks(s *services) (stop func()) {
 	return wiring.Background(r.subscriptions.run, s.updateOwnersPeriodically)

@@ -15,7 +15,8 @@ import (
 
 func (c *Core) newBackfills(catalog *rules.Catalog) *rules.Backfills {
 	o := &rules.BackfillOptions{Engine: c.Query, Reader: c.stored, StoredKey: c.Ingest.KeyAfterDrops,
-		LatestCutoff: func(context.Context) (int64, error) { return c.DB.Stats().Cut, nil },
+		LatestCutoff:         func(context.Context) (int64, error) { return c.DB.Stats().Cut, nil },
+		HasHadRetentionRules: func(context.Context) bool { return c.DB.HasHadRetentionRules() },
 		ExpiredBefore: func(selector []*labels.Matcher) int64 {
 			return expiredBefore(c.DB.Retention(), c.DB.Stats().Cut, selector, time.Now())
 		}}

@@ -70,7 +70,7 @@ func (j *job) run(ctx context.Context) {
 	case err != nil:
 		s.State = Failed
 		s.Error = fmt.Sprintf("%.2000v", err)
-	case len(s.Warnings) > 0:
+	case slices.ContainsFunc(s.Warnings, makesPartial):
 		s.State = Partial
 	default:
 		s.State = Succeeded
@@ -175,7 +175,7 @@ func (j *job) awaitLive(ctx context.Context, g *plannedGroup, slot time.Time) er
 	return nil
 }
 
-// warn adds a reason why the result is incomplete. It keeps the first of each kind.
+// warn adds a warning to the status. It keeps the first of each kind.
 func (j *job) warn(kind, text string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

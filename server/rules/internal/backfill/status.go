@@ -11,7 +11,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model/recordtable"
 )
 
-// The states of a Status. Only Succeeded means that the result equals that of live evaluation.
+// The states of a Status. Only Succeeded means that no difference from the result of live evaluation is known.
 const (
 	Running   = "running"
 	Succeeded = "succeeded"
