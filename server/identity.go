@@ -61,7 +61,7 @@ func checkRole(id auth.Identity, err error, need auth.Role) *rejection {
 	case err != nil:
 		return &rejection{code: fasthttp.StatusUnauthorized, kind: "unauthorized", text: err.Error(), name: id.Name}
 	case !id.Role.Allows(need):
-		return &rejection{code: fasthttp.StatusForbidden, kind: "forbidden", text: "this request needs the role " + string(need), name: id.Name}
+		return &rejection{code: fasthttp.StatusForbidden, kind: "forbidden", text: "this request requires the " + string(need) + " role", name: id.Name}
 	}
 	return nil
 }

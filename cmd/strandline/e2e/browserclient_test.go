@@ -178,7 +178,7 @@ func TestBrowserClient(t *testing.T) {
 	for _, c := range []struct{ url, status, message string }{
 		{allowed + "/unknown", "unauthorized", "credentials are missing or invalid"},
 		{allowed + "/expired", "unauthorized", "expired"},
-		{allowed + "/writer", "forbidden", "the role read"},
+		{allowed + "/writer", "forbidden", "the read role"},
 		{other + "/shop", "origin-not-allowed", "live-client-origins"},
 	} {
 		p.awaitReload(func() { p.open(c.url) })

@@ -88,7 +88,7 @@ func TestSignIn(t *testing.T) {
 	p.await("the refusal", `document.querySelector('.signin .error').innerText.includes('Invalid username or password')`)
 	p.read(`document.querySelector('.signin input').focus()`)
 	p.signIn("write", "pässword")
-	p.await("the role", `document.querySelector('.signin .error').innerText.includes('needs the role read')`)
+	p.await("the role", `document.querySelector('.signin .error').innerText.includes('requires the read role')`)
 	p.read(`document.querySelector('.signin input').focus()`)
 	p.signIn("read", "pässword")
 	p.await("live data", shown)

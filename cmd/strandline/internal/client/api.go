@@ -79,6 +79,9 @@ func Decode(res *http.Response) (*Response, error) {
 	if id := res.Header.Get(tracing.HeaderRequest); id != "" && res.StatusCode >= 500 { // The ID identifies the request in the server log.
 		r.Error += " (request " + id + ")"
 	}
+	if res.StatusCode == http.StatusUnauthorized && res.Request.Header.Get("Authorization") == "" {
+		r.Error += "; specify a token with a flag such as --token-file, or add user:password@ to the URL"
+	}
 	if reason, ok := strings.CutPrefix(r.Error, cluster.ErrRefused.Error()+": "); ok { // API clients may match this prefix.
 		return &r, failure(fmt.Errorf("rejected: %s", reason))
 	}

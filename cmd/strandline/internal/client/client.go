@@ -161,7 +161,7 @@ func (c *Client) do(req *http.Request, wait Wait) (*http.Response, error) {
 	res, err := c.httpClient().Do(req.WithContext(w.ctx))
 	if err != nil {
 		w.stop()
-		return nil, withCAHint(w.explain(err))
+		return nil, c.withTLSHint(req, w.explain(err))
 	}
 	res.Body = w.wrap(res.Body)
 	return res, nil

@@ -324,3 +324,41 @@ func TestParseRetryAfter(t *testing.T) {
 		require.Equal(t, want, parseRetryAfter(text, now), text)
 	}
 }
+
+func TestErrorsSuggestHTTPS(t *testing.T) {
+	const hint = "if the server uses TLS"
+	var hangUp atomic.Bool
+	c, _ := newTestClient(t, func(w http.ResponseWriter, _ *http.Request) {
+		if hangUp.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		w.WriteHeader(http.StatusNoContent)
+	})
+
+	hangUp.Store(true)
+	_, err := c.Call(t.Context(), Request{Method: http.MethodPost})
+	require.ErrorContains(t, err, hint)
+
+	hangUp.Store(false)
+	_, err = c.Call(t.Context(), Request{Method: http.MethodPost})
+	require.NoError(t, err)
+
+	hangUp.Store(true)
+	_, err = c.Call(t.Context(), Request{Method: http.MethodPost})
+	require.Error(t, err)
+	require.NotContains(t, err.Error(), hint, "the server has already responded without TLS")
+}
+
+func TestErrorsSuggestCredentials(t *testing.T) {
+	c, _ := newTestClient(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusUnauthorized)
+		fmt.Fprint(w, `{"status": "error", "errorType": "unauthorized", "error": "denied"}`)
+	})
+
+	_, err := c.Call(t.Context(), Request{Method: http.MethodGet})
+	require.EqualError(t, err, "request failed: 401 Unauthorized: unauthorized: denied", "the URL has a password")
+
+	c.URL = "http://server.invalid"
+	_, err = c.Call(t.Context(), Request{Method: http.MethodGet})
+	require.ErrorContains(t, err, "--token-file")
+}

@@ -34,10 +34,16 @@ func (e *TimeoutError) Error() string {
 		"check whether the server is paused, overloaded or unreachable, or increase --response-timeout", e.Server, e.After)
 }
 
-// withCAHint adds the remedy to an error that an untrusted server certificate has caused.
-func withCAHint(err error) error {
+// withTLSHint adds the remedy to the error of a request that the server's TLS settings may have caused.
+func (c *Client) withTLSHint(req *http.Request, err error) error {
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return fmt.Errorf("%w; add a private CA to the system's trust store, or on Linux set SSL_CERT_FILE to its certificate file", err)
+	}
+
+	// A TLS server closes a connection that starts with a plain request.
+	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	if closed && req.URL.Scheme == "http" && !c.Responded() {
+		return fmt.Errorf("%w; if the server uses TLS, start its URL with https://", err)
 	}
 	return err
 }
