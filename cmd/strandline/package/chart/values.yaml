@@ -74,8 +74,7 @@ kubernetes:
 prometheusConfig:
   global:
     scrape_interval: 30s
-    # This is the default since 0.7.0. During an upgrade, pods that still run 0.6.0 reload this file, and would
-    # otherwise use 32MiB, which kube-state-metrics exceeds at about 3,000 pods.
+    # If you lower this, allow for kube-state-metrics, which returns about 32MiB for 3,000 pods.
     body_size_limit: 1GiB
 
 # Alertmanager URLs.
