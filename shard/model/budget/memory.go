@@ -61,6 +61,7 @@ func (b *Budget) grow(ctx context.Context, a *account) error {
 	}
 	defer func() {
 		a.starved--
+		a.hasEvicted = false
 		a.client.starved--
 		b.starved.Add(-1)
 		b.dispatchAll()
@@ -144,7 +145,7 @@ func (b *Budget) available(a *account) int64 {
 	if a.borrows() {
 		return b.lendable()
 	}
-	return min(b.entitled(a), b.usable-b.usedLocked())
+	return min(b.entitled(a), b.usable-b.usedLocked()) - b.claimedAgainst(a)
 }
 
 // entitled returns the memory that could be granted to an account if there were no loan.
@@ -208,6 +209,7 @@ func (b *Budget) evictFor(a *account, tick int) {
 			b.evict(v, errEvicted, "client "+a.Client)
 		}
 		missing -= v.granted.Load()
+		a.hasEvicted = true
 	}
 }
 

@@ -37,6 +37,7 @@ type account struct {
 
 	restartable, restarted bool // see Read.AllowRestart
 	timedOut               bool // while it waited for memory
+	hasEvicted             bool // it has evicted another read during its current wait for memory
 	onTrial, failedTrial   bool // see trial.go
 	repeatsTrial           bool // the previous attempt has failed its trial
 	oversized              bool // it has required more memory than a read can have

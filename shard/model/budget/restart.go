@@ -69,6 +69,21 @@ func (b *Budget) small(a *account) bool {
 	return a.client.bytes+a.used.Load()-a.granted.Load() <= b.smallBytes()
 }
 
+// claimedAgainst returns the memory that a must leave to older reads that have evicted others for it. Otherwise, newer reads
+// could take it each time, until the oldest read times out. Only large reads that can restart have to leave it.
+func (b *Budget) claimedAgainst(a *account) (claimed int64) {
+	if !a.restartable || a.Class == Rule || a.Periodic || b.small(a) {
+		return 0
+	}
+
+	for v := range b.contending {
+		if v.hasEvicted && v.id < a.id {
+			claimed += max(0, v.used.Load()-v.granted.Load())
+		}
+	}
+	return claimed
+}
+
 // restartVictim returns the newest read that can restart to make room for a, or nil. A small read can
 // displace any large one except the oldest. Other reads displace only newer reads that are waiting too.
 // A periodic read is not displaced by another client while its own client is within an equal share.

@@ -61,6 +61,40 @@ func TestHeavyReadsTakeTurns(t *testing.T) {
 	}
 }
 
+func TestEvictedMemoryGoesToTheOlderRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(budget.Options{Bytes: 160 * mib})
+		start := func(client string, size int64) *budget.Read {
+			_, r := b.Hold(t.Context(), budget.Request{Client: client})
+			r.AllowRestart(nil)
+			t.Cleanup(r.Close)
+			require.NoError(t, r.Reserve(size))
+			return r
+		}
+		oldest := start("a", 40*mib)
+		victims := []*budget.Read{start("b", 45*mib), start("c", 45*mib)}
+		newest := start("d", 0)
+		small := start("e", 0)
+
+		granted := make(chan error)
+		go func() { granted <- oldest.Reserve(70 * mib) }()
+		var wg sync.WaitGroup
+		for _, victim := range victims {
+			wg.Go(func() { assert.Error(t, victim.Reserve(60*mib)) })
+		}
+		wg.Wait()
+
+		victims[0].Close()
+		synctest.Wait()
+		assert.False(t, newest.TryReserve(30*mib), "the oldest read needs the memory of both victims")
+		assert.True(t, small.TryReserve(mib))
+
+		victims[1].Close()
+		require.NoError(t, <-granted)
+		require.True(t, newest.TryReserve(10*mib))
+	})
+}
+
 func TestSmallReadDoesNotWaitForHeavyReads(t *testing.T) {
 	for _, clients := range []int{1, 10} {
 		synctest.Test(t, func(t *testing.T) {
