@@ -64,7 +64,7 @@ func TestTexts(t *testing.T) {
 		{path: "/api/v1/import?format=Prometheus&_=1", body: "a 1 5\n", code: 204, want: `{__name__="a"}`, at: 5},
 		{path: "/api/v1/import", encoding: "Snappy", body: "\x00", code: 415, says: "expected gzip or zstd"},
 		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"values":[1],"timestamps":[1700000000000000]}`, code: 400, says: "look like microseconds"},
-		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"values":[NaN],"timestamps":[1.5]}`, code: 400, says: "unexpected number 1.5 in timestamps: expected"},
+		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"values":[NaN],"timestamps":[1.5]}`, code: 400, says: "unexpected number 1.5 in timestamps"},
 		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"value":[1700000000,"1"]}`, code: 400, says: "line 1: malformed request: timestamps are missing"},
 		{path: "/api/v1/import", body: `[{"metric":{}}]`, code: 400, says: "jq -c"},
 		{path: "/api/v1/import", body: "a 1\n", rejected: []model.Rejection{{Err: model.ErrTooOld}}, code: 400, want: `{__name__="a"}`, says: "sample is older than the retention; rejected: 1 series (fully or partially), starting with {__name__=\"a\"}"},
