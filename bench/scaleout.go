@@ -30,7 +30,7 @@ type scaleOut struct {
 	sizes                 []clusterSize
 	requestSizes, senders []int
 	warmUp, duration      time.Duration
-	seriesPerNode         int
+	seriesPerNode, runs   int
 	pods, rounds, kills   int
 }
 
@@ -46,6 +46,7 @@ func scaleOutBench(ctx context.Context, out *report, args []string) error {
 	fs.DurationVar(&b.warmUp, "warm-up", 5*time.Second, "duration of the warm-up before each write or idle measurement")
 	fs.DurationVar(&b.duration, "duration", 15*time.Second, "duration of each write or idle measurement")
 	fs.IntVar(&b.seriesPerNode, "series-per-node", 8000, "number of series that each node receives in the part writes")
+	fs.IntVar(&b.runs, "runs", 3, "number of times to measure each cluster in the part writes")
 	fs.IntVar(&b.pods, "pods", 2300, "number of running pods in the part reads, each with 16 series")
 	fs.IntVar(&b.rounds, "rounds", 12, "number of rule evaluations in the part reads; use a multiple of each number of nodes")
 	fs.IntVar(&b.kills, "kills", 9, "number of times to kill a node in the part failover")
@@ -79,8 +80,8 @@ func scaleOutBench(ctx context.Context, out *report, args []string) error {
 
 // configure validates the flags, parses those that are lists, and locates the binaries.
 func (b *scaleOut) configure(sizes, requestSizes, senders string) (err error) {
-	if b.rounds < 1 || b.kills < 1 || b.pods < 500 || b.duration < time.Second {
-		return errors.New("--rounds and --kills must be at least 1, --pods at least 500, and --duration at least 1s")
+	if b.runs < 1 || b.rounds < 1 || b.kills < 1 || b.pods < 500 || b.duration < time.Second {
+		return errors.New("--runs, --rounds and --kills must be at least 1, --pods at least 500, and --duration at least 1s")
 	}
 	b.sizes, err = parseClusterSizes(sizes)
 	if err != nil {

@@ -41,34 +41,56 @@ type writeResult struct {
 	entries          float64 // of all Raft groups
 }
 
+// cpuPerSample returns the CPU time of all nodes in microseconds.
+func (r writeResult) cpuPerSample() float64 { return 1e6 * r.totalCPU() / r.stored }
+
 // writes measures the cost of a sample while the load grows with the cluster.
 func (b *scaleOut) writes(ctx context.Context) error {
 	for _, samples := range b.requestSizes {
 		perNode := b.seriesPerNode / samples
 		b.out.printf("\n## Writes of %d samples\n\nEach node receives %d series from %d senders, which write as fast as they can.\n"+
-			"`cluster-heartbeat` is 250 ms times the number of nodes.\n", samples, perNode*samples, perNode)
-		var results []writeResult
-		for _, size := range b.sizes {
-			err := b.withCluster(ctx, b.binary, size, size.sharedMachineArgs(), func(c *processCluster) error {
-				name := fmt.Sprintf("writes-%dx%d-%d", size.nodes, size.shards, samples)
-				result, err := b.measureLoad(ctx, c, name, writeLoad{senders: perNode * size.nodes, samples: samples})
-				results = append(results, result)
-				return err
-			})
-			if err != nil {
-				return fmt.Errorf("%d nodes: %w", size.nodes, err)
+			"`cluster-heartbeat` is 250 ms times the number of nodes. Each column is the median of %d runs by CPU time per sample.\n",
+			samples, perNode*samples, perNode, b.runs)
+
+		// The sizes alternate, so that a change in the speed of the machine affects all of them.
+		runs := make([][]writeResult, len(b.sizes))
+		for range b.runs {
+			for i, size := range b.sizes {
+				result, err := b.measureWrites(ctx, size, writeLoad{senders: perNode * size.nodes, samples: samples})
+				if err != nil {
+					return fmt.Errorf("%d nodes: %w", size.nodes, err)
+				}
+				runs[i] = append(runs[i], result)
 			}
 		}
-		b.reportWrites(results)
+		b.reportWrites(runs)
 	}
 	return nil
 }
 
-func (b *scaleOut) reportWrites(results []writeResult) {
-	all := func(r writeResult) float64 { return 1e6 * r.totalCPU() / r.stored }
+// measureWrites runs a load on a new cluster.
+func (b *scaleOut) measureWrites(ctx context.Context, size clusterSize, l writeLoad) (result writeResult, err error) {
+	name := fmt.Sprintf("writes-%dx%d-%d", size.nodes, size.shards, l.samples)
+	err = b.withCluster(ctx, b.binary, size, size.sharedMachineArgs(), func(c *processCluster) (err error) {
+		result, err = b.measureLoad(ctx, c, name, l)
+		return err
+	})
+	return result, err
+}
+
+// reportWrites prints the median run of each cluster size, and the spread of its runs.
+func (b *scaleOut) reportWrites(runs [][]writeResult) {
+	all := writeResult.cpuPerSample
+	var results []writeResult
+	for _, r := range runs {
+		slices.SortFunc(r, func(x, y writeResult) int { return cmp.Compare(all(x), all(y)) })
+		results = append(results, r[len(r)/2])
+	}
+
 	busiest := func(r writeResult) float64 { return 1e6 * slices.Max(r.cpu) / r.stored }
 	b.sizeTable()
 	printRow(b.out, "CPU µs per sample, all nodes", 2, results, all)
+	printRow(b.out, "The same, slowest run relative to the fastest", 2, runs, func(r []writeResult) float64 { return all(r[len(r)-1]) / all(r[0]) })
 	printRow(b.out, "CPU µs per sample, busiest node", 2, results, busiest)
 	printRow(b.out, "All nodes, relative to "+b.sizes[0].String(), 2, results, func(r writeResult) float64 { return all(r) / all(results[0]) })
 	printRow(b.out, "Busiest node, relative to "+b.sizes[0].String(), 2, results, func(r writeResult) float64 { return busiest(r) / busiest(results[0]) })
