@@ -129,9 +129,9 @@ func clusterTable(t *testing.T) string {
 	text := tableRow("Strandline cluster", "Result", "Report") + "|---|--:|---|\n"
 
 	r := load(t, "cluster")
-	row := r.row("Measurement", "Write pause after SIGKILL")
-	pause := r.number(r.find(row["Result"], `worst (.+)ms`))
-	name := "Write pause after a leader is killed, worst of " + r.find(row["Measurement"], `(\d+ runs)`)
+	row := r.row("Measurement", "Write pause under load after SIGKILL")
+	pause := r.number(r.find(row["Result"], `worst (\S+)ms`))
+	name := "Write pause after a leader is killed under load, worst of " + r.find(row["Measurement"], `(\d+ runs)`)
 	text += tableRow(name, fmt.Sprintf("%.0f ms", pause), r.link())
 
 	var pauses []float64
