@@ -46,7 +46,7 @@ func TestBearerJWTs(t *testing.T) {
 		"wrong signature":   {oidctest.SignIDToken(privateKey("x"), "first", oidc.EdDSA, p.payload(nil)), 401, "not signed"},
 		"unknown key":       {p.jwt("x", claims{"iat": now - 120}), 401, "not signed"},
 		"no mapping":        {p.jwt("first", claims{"groups": []string{"agent", ""}, "sub": "staff"}), 403, "no mapping"},
-		"writer":            {p.jwt("first", claims{"groups": nil, "sub": "agent"}), 403, "role read"},
+		"writer":            {p.jwt("first", claims{"groups": nil, "sub": "agent"}), 403, "read role"},
 	} {
 		t.Run(name, func(t *testing.T) { requireResponse(t, s.withBearer(getQuery, c.token), c.code, c.text) })
 	}

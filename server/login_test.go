@@ -130,7 +130,7 @@ func TestLoginFailures(t *testing.T) {
 		"another issuer":    {claims{"iss": "https://elsewhere.example"}, nil, 401, "different provider"},
 		"no mapping":        {claims{"groups": "guests"}, nil, 403, `no mapping grants access to this subject or its groups: subject "u1", groups ["guests"]`},
 		"no user info":      {claims{"groups": nil}, func(*pendingLogin) { p.userInfo = nil }, 503, "temporarily unavailable"},
-		"writer":            {claims{"sub": "agent", "groups": "guests"}, nil, 403, "role read"},
+		"writer":            {claims{"sub": "agent", "groups": "guests"}, nil, 403, "read role"},
 		"another user info": {claims{"groups": nil}, func(*pendingLogin) { p.userInfo = claims{"sub": "u2", "groups": "staff"} }, 401, "another subject"},
 	} {
 		t.Run(name, func(t *testing.T) {
