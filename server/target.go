@@ -7,7 +7,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
 )
 
@@ -55,24 +54,28 @@ func (s *Server) stripPrometheus(h *fasthttp.RequestHeader) {
 	}
 }
 
-// removeAuthority removes any host from the request line, so that only the Host header determines it. Otherwise,
-// the author of a link could choose it: fasthttp treats "//evil.example/api/v1/write?x=://" as a request
+// removeAuthority reduces the target of a request to its path and query, so that h.Host alone determines the host.
+// Otherwise, the author of a link could choose it: fasthttp treats "//evil.example/api/v1/write?x=://" as a request
 // to evil.example.
+//
+// The host of an absolute target replaces the Host header, as RFC 9112, section 3.2.2 requires. A link cannot exploit
+// that, because browsers send this form only to proxies, and with the same host in both places. fasthttp applies
+// the rule only to the heads that it reads itself, which excludes long heads.
 func removeAuthority(h *fasthttp.RequestHeader) {
 	target := h.RequestURI()
 	if target[0] == '/' && !bytes.HasPrefix(target, []byte("//")) {
 		return
 	}
+
 	path := string(target)
-	if scheme, rest, full := strings.Cut(path, "://"); full && path[0] != '/' { // the absolute form, which clients send to proxies
+	if _, rest, hasScheme := strings.Cut(path, "://"); hasScheme && path[0] != '/' {
 		end := strings.IndexAny(rest, "/?#")
 		if end < 0 {
 			end = len(rest)
 		}
-		if !auth.OwnOrigin(scheme+"://"+rest[:end], string(h.Host())) {
-			h.SetHost("") // The two hosts differ, so neither is trusted.
-		}
+		h.SetHost(rest[:end])
 		path = rest[end:]
 	}
+
 	h.SetRequestURI("/" + strings.TrimLeft(path, "/"))
 }

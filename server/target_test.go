@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/api"
@@ -69,8 +70,8 @@ func exchange(t *testing.T, addr, request string) int {
 	return res.StatusCode
 }
 
-// TestOneHostAndPath: whatever a request line is like, each route is asked by the header Host
-// alone, and a path is the same with a slash more in front.
+// TestOneHostAndPath requires that no route takes its host from a path, and that additional leading slashes do not
+// change a path.
 //
 //tier:long
 func TestOneHostAndPath(t *testing.T) {
@@ -100,7 +101,7 @@ func TestOneHostAndPath(t *testing.T) {
 				return code
 			}
 			own := ask("PATH HTTP/1.1", "Host: here.example\r\n")
-			for _, line := range []string{"/PATH HTTP/1.1", "//PATH?x=:// HTTP/1.1", "PATH?x=:// HTTP/1.0", "http://here.example:80PATH HTTP/1.1"} {
+			for _, line := range []string{"/PATH HTTP/1.1", "//PATH?x=:// HTTP/1.1", "PATH?x=:// HTTP/1.0", "http://here.examplePATH HTTP/1.1"} {
 				if got := ask(line, "Host: here.example\r\nOrigin: http://here.example\r\n"); got != own {
 					t.Errorf("%s %s of %s: got %d, want %d", method, line, path, got, own)
 				}
@@ -113,18 +114,50 @@ func TestOneHostAndPath(t *testing.T) {
 				}
 			}
 			closed := s.routeOf(method, path).Group != groupHealth
-			for _, line := range []string{"//here.examplePATH?x=:// HTTP/1.0", "http://here.examplePATH HTTP/1.0", "http://here.examplePATH HTTP/1.1"} {
-				for _, host := range []string{"", "Host: evil.example\r\n"} {
-					if host == "" && strings.HasSuffix(line, "1.1") {
-						continue
-					}
-					if got := ask(line, host); got != 421 && closed {
-						t.Errorf("%s %s with %q, %s: got %d", method, line, host, path, got)
-					}
+			for _, host := range []string{"", "Host: evil.example\r\n"} {
+				if got := ask("//here.examplePATH?x=:// HTTP/1.0", host); got != 421 && closed {
+					t.Errorf("%s with a host in the path and %q, %s: got %d", method, host, path, got)
 				}
 			}
 			if got := ask("PATH HTTP/1.1", "Host: here.example\r\nHost: evil.example\r\n"); got != 400 {
 				t.Errorf("%s %s with two Hosts: got %d", method, path, got)
+			}
+		}
+	}
+}
+
+// TestAbsoluteTarget requires that the host of an absolute target replaces the Host header, in short and long heads,
+// and that the list of hosts and the origin check apply to it.
+func TestAbsoluteTarget(t *testing.T) {
+	s, err := New(&Options{Hosts: []string{"here.example"}})
+	require.NoError(t, err)
+	handler := &told{}
+	s.Mount(fake{}, handler)
+	addr := listening(t, s)
+
+	const path = "/api/v1/admin/x"
+	cases := []struct {
+		target, host, origin string
+		status               int
+	}{
+		{"here.example", "here.example", "http://here.example", http.StatusOK},
+		{"here.example:80", "here.example", "http://here.example", http.StatusOK},
+		{"here.example", "evil.example", "http://here.example", http.StatusOK},
+		{"here.example", "evil.example", "http://evil.example", http.StatusForbidden},
+		{"evil.example", "here.example", "http://here.example", http.StatusMisdirectedRequest},
+		{"evil.example", "here.example", "http://evil.example", http.StatusMisdirectedRequest},
+	}
+	for _, padding := range []int{1, 2 * headBuffer} {
+		for _, c := range cases {
+			handler.last.Store(nil)
+			request := fmt.Sprintf("POST http://%s%s HTTP/1.1\r\nHost: %s\r\nOrigin: %s\r\nX-Padding: %s\r\nConnection: close\r\n\r\n",
+				c.target, path, c.host, c.origin, strings.Repeat("x", padding))
+
+			require.Equal(t, c.status, exchange(t, addr, request), "%+v, padding %d", c, padding)
+			if c.status == http.StatusOK {
+				require.Equal(t, c.target+" "+path, *handler.last.Load())
+			} else {
+				require.Nil(t, handler.last.Load())
 			}
 		}
 	}
