@@ -20,19 +20,33 @@ var (
 	errForm = errors.New("invalid multipart form")
 )
 
-// readForm adds the parts of a multipart form (curl -F) to the request's PostArgs, so that handlers need not
-// distinguish the two kinds of form. The body must have been read.
+// hasMediaType reports whether a content type begins with mediaType. The rest need not be valid, because PostArgs
+// and the handlers do not examine it either.
+func hasMediaType(contentType []byte, mediaType string) bool {
+	return len(contentType) >= len(mediaType) && bytes.EqualFold(contentType[:len(mediaType)], []byte(mediaType))
+}
+
+// readForm limits the number of parameters in a form. It adds the parts of a multipart form (curl -F) to the request's
+// PostArgs, so that handlers need not distinguish the two kinds of form. The body must have been read.
 func readForm(ctx *fasthttp.RequestCtx, r *routing.Route) error {
-	kind, params, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType()))
-	switch {
-	case err != nil:
-		return nil // A handler that requires a form reports the content type.
-	// curl sends any data with this content type by default.
-	case kind == "application/x-www-form-urlencoded" && !r.HasRawBody() && bytes.Count(ctx.Request.Body(), []byte("&")) >= maxParameters:
-		return errParameters
-	case kind != "multipart/form-data":
+	contentType := ctx.Request.Header.ContentType()
+	if hasMediaType(contentType, "application/x-www-form-urlencoded") {
+		// curl sends any data with this content type by default.
+		if !r.HasRawBody() && bytes.Count(ctx.Request.Body(), []byte("&")) >= maxParameters {
+			return errParameters
+		}
 		return nil
 	}
+
+	if !hasMediaType(contentType, "multipart/form-data") {
+		return nil // A handler that requires a form reports the content type.
+	}
+
+	_, params, err := mime.ParseMediaType(string(contentType))
+	if err != nil {
+		return fmt.Errorf("%w: Content-Type: %w", errForm, err)
+	}
+
 	args := ctx.PostArgs()
 	for parts := multipart.NewReader(bytes.NewReader(ctx.Request.Body()), params["boundary"]); ; {
 		p, err := parts.NextRawPart()

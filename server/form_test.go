@@ -46,6 +46,10 @@ func TestForms(t *testing.T) {
 		{kind, part(`name="query"`, "up"), "invalid multipart form"},
 		{kind, strings.Repeat(part(`name=a`, ""), maxParameters+1) + "--b--", "at most 10000 parameters"},
 		{"application/x-www-form-urlencoded", strings.Repeat("a=&", maxParameters), "at most 10000 parameters"},
+		{"application/x-www-form-urlencoded; charset", strings.Repeat("a=&", maxParameters), "at most 10000 parameters"},
+		{"Application/X-WWW-Form-URLEncoded-x", strings.Repeat("a=&", maxParameters), "at most 10000 parameters"},
+		{"application/x-www-form-urlencoded; charset", "a=b", "a=b;"},
+		{kind + "; charset", part(`name=a`, "b") + "--b--", "invalid multipart form: Content-Type"},
 		{"text/plain", "a=b", ""},
 	} {
 		res, err := http.Post("http://"+base+"/api/v1/labels", c.kind, strings.NewReader(c.body))
