@@ -89,7 +89,7 @@ func (s *Server) readBody(ctx *fasthttp.RequestCtx, r *routing.Route) (held int,
 			return held, fasthttp.ErrBodyTooLarge
 		}
 	}
-	// fasthttp returns io.EOF both after the last chunk and when the connection ends between chunks.
+	// The error that fasthttp returns for a closed connection depends on the position in the body, and can be io.EOF.
 	if head := headReaderOf(ctx.Conn()); head != nil && head.eof || errors.Is(err, io.EOF) && len(body) < length {
 		return held, errTruncated
 	}
