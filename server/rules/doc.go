@@ -14,7 +14,7 @@
 //     marker is therefore skipped where Prometheus' storage would reject it.
 //  3. A silent sender or an outage of the storage does not resolve alerts or let them expire (missingsamples.go, renew.go).
 //  4. A group waits for late input (arrivals.go, schedule.go), and its recorded results are repaired after late samples
-//     and missed evaluations (repair.go, internal/repairer).
+//     and missed evaluations (repair.go, internal/repairer). A repair leaves a gap where an outage has lost their input.
 //
 // A Catalog adds the groups of documents in the metadata store (internal/document, FORMAT.md), which run with the scope and
 // the limits of their teams (origin.go). A Ruler edits them through Mimir's ruler API (internal/ruler).

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
+	"github.com/strandline-db/strandline/server/rules/internal/outage"
 	"github.com/strandline-db/strandline/server/rules/internal/repairer"
 	"github.com/strandline-db/strandline/server/rules/internal/schedule"
 )
@@ -76,7 +77,18 @@ func (r repairedRules) Prepare(ctx context.Context) (context.Context, *backfill.
 	source := arrival.Source{Group: r.spec.id(), Offset: r.spec.Offset, Repair: true}
 	return r.o.contextOf(ctx, access), &backfill.Repair{
 		Group:    liveGroup{spec: r.spec, access: access}.snapshot(time.Time{}),
+		Outages:  endedOutages(r.o.Outages.history()),
 		Client:   r.spec.party().Client(),
 		Appender: r.o.Arrivals.observing(r.o.Appender, source),
 	}
+}
+
+// endedOutages returns the periods that have ended.
+func endedOutages(history outage.History) (list []backfill.Period) {
+	for _, p := range history {
+		if !p.Ongoing() {
+			list = append(list, backfill.Period{From: p.Start, To: p.End})
+		}
+	}
+	return list
 }

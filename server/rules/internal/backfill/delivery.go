@@ -26,7 +26,7 @@ import (
 //
 // The series "up" records each scrape. While a target has it, its other series are current even if they have no samples.
 
-// Period is a range of slots, both ends inclusive. The zero value is empty.
+// Period is a range of slots or times, both ends inclusive. The zero value is empty.
 type Period struct{ From, To time.Time }
 
 func (p *Period) extend(slot time.Time) {
@@ -38,11 +38,18 @@ func (p *Period) extend(slot time.Time) {
 	}
 }
 
+func (p Period) contains(slot time.Time) bool { return !slot.Before(p.From) && !slot.After(p.To) }
+
+func (p Period) milliseconds() interval {
+	return interval{from: p.From.UnixMilli(), to: p.To.UnixMilli()}
+}
+
 // ruleInput is a selector of a rule.
 type ruleInput struct {
-	matchers       []*labels.Matcher
-	offset, window int64 // milliseconds; window is 0 for an instant selector
-	binding        inputs.Binding
+	matchers        []*labels.Matcher
+	offset, window  int64 // milliseconds; window is 0 for an instant selector
+	binding         inputs.Binding
+	needsTwoSamples bool
 }
 
 // inputsOf returns the selectors of a preprocessed expression, except for those that read a fixed time.
@@ -51,9 +58,17 @@ func (r *plannedRule) inputsOf(expr parser.Expr) (list []ruleInput) {
 	r.outputLabels().Range(func(l labels.Label) { added = append(added, l.Name) })
 
 	for _, s := range inputs.Of(expr) {
-		if !s.Fixed && !s.Filter {
-			list = append(list, ruleInput{matchers: s.Matchers, offset: s.Offset.Milliseconds(), window: s.Window.Milliseconds(), binding: s.Binding.Without(added...)})
+		if s.Fixed || s.Filter {
+			continue
 		}
+
+		list = append(list, ruleInput{
+			matchers:        s.Matchers,
+			offset:          s.Offset.Milliseconds(),
+			window:          s.Window.Milliseconds(),
+			binding:         s.Binding.Without(added...),
+			needsTwoSamples: s.Window > 0 && s.NeedsTwoSamples,
+		})
 	}
 	return list
 }
@@ -72,7 +87,7 @@ type inputDelivery struct {
 	holes, overdue map[uint64]intervals // by inputs.Binding.Key
 }
 
-// deliveryKey identifies a delivery by its rule and its index in repairState.downtimes.
+// deliveryKey identifies the input of a rule around an element of repairState.downtimes or repairState.resumptions.
 type deliveryKey struct {
 	rule     *plannedRule
 	downtime int
@@ -92,7 +107,7 @@ func joinPeriods(periods []Period, distance time.Duration) (joined []Period) {
 
 // indexOf returns the index of the period that has a slot, or -1.
 func indexOf(periods []Period, slot time.Time) int {
-	return slices.IndexFunc(periods, func(p Period) bool { return !slot.Before(p.From) && !slot.After(p.To) })
+	return slices.IndexFunc(periods, func(p Period) bool { return p.contains(slot) })
 }
 
 // lacksInput reports whether a sample of s.rule would fill a missed slot for which its input was not delivered.
@@ -132,7 +147,7 @@ func (b *batch) lacksInput(ctx context.Context, key string, s *batchSeries, samp
 }
 
 // affects reports whether the series that can affect a result have a time in their intervals.
-func (in *inputDelivery) affects(byKey map[uint64]intervals, result labels.Labels, t int64) bool {
+func (in *ruleInput) affects(byKey map[uint64]intervals, result labels.Labels, t int64) bool {
 	if len(byKey) == 0 {
 		return false
 	}
@@ -251,8 +266,15 @@ func (b *batch) readTargets(ctx context.Context, times interval) (targetIndex, e
 	return index, nil
 }
 
-// eachCadence calls fn for each series that a query with the scope of ctx would select.
+// eachCadence is eachSeries for the cadences that a selector with a window sees.
 func (b *batch) eachCadence(ctx context.Context, matchers []*labels.Matcher, times interval, window int64, fn func(labels.Labels, cadence)) error {
+	return b.eachSeries(ctx, matchers, times, func(ls labels.Labels, samples []promql.FPoint) {
+		fn(ls, cadenceOf(samples, window, b.group.spec.Interval.Milliseconds()))
+	})
+}
+
+// eachSeries calls fn for each series that a query with the scope of ctx would select. fn must not keep the samples.
+func (b *batch) eachSeries(ctx context.Context, matchers []*labels.Matcher, times interval, fn func(labels.Labels, []promql.FPoint)) error {
 	var samples []promql.FPoint
 	var it chunkenc.Iterator
 	return b.Engine.Queryable().Each(ctx, times.from, times.to, matchers, func(s storage.Series) error {
@@ -269,12 +291,13 @@ func (b *batch) eachCadence(ctx context.Context, matchers []*labels.Matcher, tim
 			samples = append(samples, sample)
 		}
 
-		fn(s.Labels(), cadenceOf(samples, window, b.group.spec.Interval.Milliseconds()))
+		fn(s.Labels(), samples)
 		return it.Err()
 	})
 }
 
-// keepGaps discards the buffered samples of a series that would fill a missed slot without their input.
+// keepGaps discards the buffered samples of a series that lack their input because of an outage. The repair then withdraws
+// those that are stored.
 func (b *batch) keepGaps(ctx context.Context, key string, s *batchSeries) (err error) {
 	s.retain(func(sample promql.Sample) bool {
 		if err != nil {
@@ -283,6 +306,9 @@ func (b *batch) keepGaps(ctx context.Context, key string, s *batchSeries) (err e
 
 		var lacking bool
 		lacking, err = b.lacksInput(ctx, key, s, sample)
+		if err == nil && !lacking {
+			lacking, err = b.precedesResumption(ctx, key, s.rule, sample)
+		}
 		if lacking {
 			s.returned[b.stepAt(sample.T)] = false
 		}

@@ -103,7 +103,7 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 		}
 		s.relabeled = s.relabeled || b.StoredKey([]byte(key)) == nil
 		s.rule = r
-		if b.repair != nil && len(b.repair.Missed) > 0 {
+		if b.repair != nil && len(b.repair.Missed)+len(b.repair.resumptions) > 0 {
 			if err := b.keepGaps(ctx, key, s); err != nil {
 				return err
 			}

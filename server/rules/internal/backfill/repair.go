@@ -31,6 +31,7 @@ type Repair struct {
 	From, To time.Time
 	Rules    []RepairedRule // one per rule of Group
 	Missed   []Period       // sorted; the slots that live evaluation may have missed, also outside From and To
+	Outages  []Period       // the times in which the storage was unavailable
 	Client   string         // in the budget of reads; the default is Client
 	Appender Appender
 }
@@ -72,8 +73,8 @@ type RepairResult struct {
 	// among the reasons.
 	Blocked Period
 	Deleted bool
-	// Undecided has missed slots that remain gaps because an input series is overdue. From DecidedAt on, it counts as ended,
-	// and another repair can fill them.
+	// Undecided has the slots that need another repair from DecidedAt on: missed slots that remain gaps until an overdue input
+	// series counts as ended, and the first slots after an outage.
 	Undecided Period
 	DecidedAt time.Time
 }
@@ -89,6 +90,8 @@ type repairState struct {
 	downtimes  []Period // Missed, joined where a series may have had no sample in between
 	deliveries map[deliveryKey]*delivery
 	targets    map[targetsKey]targetIndex
+	// resumptions has those that concern the repaired slots, and are decided.
+	resumptions []resumption
 }
 
 // Repair recomputes results with the scope of the group and the quotas of ctx. It has no Status.
@@ -97,6 +100,7 @@ func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 	state.deliveries = map[deliveryKey]*delivery{}
 	state.targets = map[targetsKey]targetIndex{}
 	state.downtimes = joinPeriods(r.Missed, s.Engine.Options().LookbackDelta)
+	state.planResumptions(s.Engine.Options().LookbackDelta)
 	state.Series = make([][]uint64, len(r.Rules))
 	state.OrderDependent = make([]bool, len(r.Rules))
 	offset := r.Group.Offset

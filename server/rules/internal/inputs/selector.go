@@ -25,6 +25,8 @@ type Selector struct {
 	Window   time.Duration // its own range; 0 for an instant selector
 	Range    Range         // the sum of its range and those of its subqueries
 	Binding  Binding       // between its series and the results of the expression
+	// NeedsTwoSamples means that the function that reads its range has no result for a single sample.
+	NeedsTwoSamples bool
 	// Fixed means that an @ modifier determines the time that it reads.
 	Fixed bool
 	// Filter means that it is the second argument of info, which also matches the series of other metrics.
@@ -94,6 +96,7 @@ func (list *selectors) visit(node parser.Node, outer Selector) {
 	case *parser.Call:
 		outer.Binding = argumentBinding(n, outer.Binding)
 		outer.Range.Cumulative = outer.Range.Cumulative || isCumulative(n.Func.Name)
+		outer.NeedsTwoSamples = needsTwoSamples(n.Func.Name)
 		if n.Func.Name == "info" {
 			list.visitInfo(n, outer)
 			return
@@ -120,6 +123,14 @@ func (list *selectors) visitInfo(n *parser.Call, outer Selector) {
 func isCumulative(function string) bool {
 	switch function {
 	case "sum_over_time", "count_over_time", "changes", "resets":
+		return true
+	}
+	return false
+}
+
+func needsTwoSamples(function string) bool {
+	switch function {
+	case "rate", "irate", "increase", "delta", "idelta", "deriv", "predict_linear", "double_exponential_smoothing":
 		return true
 	}
 	return false
