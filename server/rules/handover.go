@@ -245,7 +245,7 @@ func (m *Manager) takeOver(ctx context.Context, g *group) {
 	if own != nil {
 		latest = own.state()
 	}
-	states, _, _ := callState.OnPeers(ctx, m.o.Cluster, g.spec.Key()) // The checkpoint replaces the state of a node that fails.
+	states, unreachable, _ := callState.OnPeers(ctx, m.o.Cluster, g.spec.Key()) // The checkpoint replaces the state of a node that fails.
 	for _, s := range states {
 		if s != nil && s.Next.After(latest.Next) {
 			latest = s
@@ -257,7 +257,10 @@ func (m *Manager) takeOver(ctx context.Context, g *group) {
 
 	stored := g.loadCheckpoint()
 	age := m.o.Clock.Now().Sub(latest.Next) - latest.Waited
-	hasLaterOwner := age >= g.spec.Interval && !bytes.Equal(g.checkpoints.Stored, latest.Sent)
+
+	// An unreachable node can have evaluated the group as soon as the next slot was due.
+	mayBeOutdated := age >= g.spec.Interval || age >= 0 && len(unreachable) > 0
+	hasLaterOwner := mayBeOutdated && !bytes.Equal(g.checkpoints.Stored, latest.Sent)
 	switch {
 	case latest.Next.IsZero() || hasLaterOwner:
 		g.restore(stored)

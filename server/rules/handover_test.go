@@ -490,6 +490,25 @@ func TestOwnerFailsSoonAfterHandover(t *testing.T) {
 	})
 }
 
+// A group returns from a node that has resolved an alert and is now unreachable, at each second of an interval.
+func TestReturningGroupDoesNotRepeatAResolvedAlert(t *testing.T) {
+	for stay := time.Second; stay <= 20*time.Second; stay += time.Second {
+		inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]", func(p *process, c *testCluster) {
+			c.assign("g", 0)
+			p.until(time.Minute, "a=0")
+			c.assign("g", 1)
+			p.until(time.Minute+stay, "a=1")
+			c.nodes[1].fail()
+			c.assign("g", 0)
+			p.until(3*time.Minute, "a=1")
+
+			sent := slices.Compact(p.sent())
+			require.Len(p.t, sent, 2, "after %v", stay)
+			require.Contains(p.t, sent[1], "resolved a")
+		})
+	}
+}
+
 // The state of the owner before the failed one lacks an alert that only keep_firing_for keeps firing.
 func TestOwnerFailsSoonAfterHandoverAndNotification(t *testing.T) {
 	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, keep_firing_for: 5m}]}]", func(p *process, c *testCluster) {
