@@ -28,7 +28,7 @@ export function InstantTable(request: InstantQuery): JSX.Element {
   const [order, sort] = useState<{ by: string, sign: number } | null>(null)
   const { data } = polled
   const all = !data ? [] : data.resultType === 'scalar' || data.resultType === 'string' ? [{ metric: {}, value: data.result }] : data.result as Sample[]
-  const rows: Sample[] = all.slice(0, maxRows)
+  const rows = all.slice(0, maxRows)
   if (order) rows.sort((a, b) => order.sign * compareBy(order.by, a, b))
   const names = [...new Set(rows.flatMap(s => Object.keys(s.metric)))].sort((a, b) => Number(b === '__name__') - Number(a === '__name__') || a.localeCompare(b))
   const title = (name: string): string => name === '__name__' ? 'Metric' : name
