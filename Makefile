@@ -17,10 +17,10 @@ MINIO := 2025.01.20.14.49.07
 KUBERNETES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd
 ACTIONLINT := 1.7.12
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 # The toolchain of releases, which the go command downloads. Other targets use the installed one.
-RELEASE_GO := go1.27.3
+RELEASE_GO := go1.27.5
 # The latest release.
 RELEASED := 6b456646
 # Earlier releases, which only write or reject the data directories in tests. They share no cluster with this version.
@@ -112,7 +112,7 @@ web: ## rebuild the web UI after changing its sources; requires Node
 	npm --prefix $(WEB) run build
 
 web-check: # type-check, lint and test the web UI, and verify that the committed build is up to date
-	@if ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)' 2>/dev/null; then echo "Skipped the web UI check: it requires Node 20 or later"; $(FAIL_IN_CI); \
+	@if ! node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)' 2>/dev/null; then echo "Skipped the web UI check: it requires Node 26 or later"; $(FAIL_IN_CI); \
 	elif ! { $(MODULES); }; then echo "Skipped the web UI check: its dependencies could not be installed"; $(FAIL_IN_CI); \
 	else npm --prefix $(WEB) run check; fi
 
@@ -447,9 +447,7 @@ fuzz: ## fuzz every target with random input for FUZZTIME (default 60s)
 	@$(MAKE) $(QUEUE) $(FUZZED:%=fuzz/%)
 
 # Each package is built once, and its targets run sequentially with one worker. Minimization is
-# limited, so that one large input cannot use all the time. When the time expires during an input,
-# Go can report "context deadline exceeded" (go.dev/issue/75804). Without a failing input, that is a
-# pass.
+# limited, so that one large input cannot use all the time.
 fuzz/%:
 	@echo "fuzzing $*"; export $(LAZY_GC); cd $*; name=$(subst /,-,$*); binary=$(CACHE)/fuzz/$$name.test; \
 	go test -c -vet=off -ldflags=-w -tags invariants -fuzz . -o $$binary; \
@@ -457,7 +455,6 @@ fuzz/%:
 	for target in $$targets; do \
 		log=$$($$binary -test.run '^$$' -test.fuzz "^$$target\$$" -test.fuzztime $(FUZZTIME) -test.parallel 1 \
 			-test.fuzzminimizetime 100x -test.fuzzcachedir $(CACHE)/corpus/$$name 2>&1) || \
-			{ grep -q '^    context deadline exceeded$$' <<<"$$log" && ! grep -q 'Failing input' <<<"$$log"; } || \
 			{ echo "fuzz $* $$target"; echo "$$log"; exit 1; }; \
 		echo "fuzz $* $$target: $$(grep execs: <<<"$$log" | tail -1)"; \
 	done

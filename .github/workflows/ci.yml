@@ -23,7 +23,7 @@ jobs:
     runs-on: ubuntu-latest
     # `make setup` installs Debian packages only as root. The fault, rehearsal and Kubernetes tests use namespaces and mounts.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: ${{ (matrix.target == 'test-faults' || matrix.target == 'test-rehearsal' || matrix.target == 'test-kubernetes') && '--init --privileged --volume /dev:/dev' || '--init --shm-size=2g' }}
     timeout-minutes: 45
     env:
@@ -35,7 +35,7 @@ jobs:
       - uses: actions/setup-node@v4
         if: matrix.target == 'check' || matrix.target == 'test-browser'
         with:
-          node-version: 20
+          node-version-file: server/web/.node-version
       - if: matrix.target == 'check' || matrix.target == 'test-kubernetes' || matrix.target == 'test-peers'
         run: apt-get update -q && apt-get install -qy --no-install-recommends bzip2 # to unpack micromamba
       - uses: mamba-org/setup-micromamba@v2
