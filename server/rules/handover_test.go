@@ -47,6 +47,7 @@ type testNode struct {
 	delay          time.Duration // of each
 	reg            *prometheus.Registry
 	unleased       atomic.Bool
+	isolated       atomic.Bool          // from the other nodes, but it still has its lease and its grants
 	offset         atomic.Int64         // of its clock
 	cut            bool                 // from Alertmanager
 	queue          []alertmanager.Alert // while it is cut
@@ -119,6 +120,8 @@ func (n *testNode) start() {
 	o.Registerer = nil
 	o.Cluster = n
 	o.Leased = func() bool { return !n.unleased.Load() }
+	o.Exclusive = func(uint64) bool { return !n.isolated.Load() }
+	o.Sync = n.sync
 	o.Clock = n
 	o.Notifier = n
 	o.Outages = &Outages{Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace, Cluster: n}
@@ -132,6 +135,13 @@ func (n *testNode) start() {
 	defer n.c.mu.Unlock()
 	n.api = NewAPI(m, p.engine.Parser(), nil)
 	n.down = false
+}
+
+func (n *testNode) sync(ctx context.Context, w model.Applied) error {
+	if n.isolated.Load() {
+		return model.ErrUnavailable
+	}
+	return n.c.p.m.o.Sync(ctx, w)
 }
 
 func (n *testNode) set(file string) {
@@ -150,6 +160,9 @@ func (c *testCluster) assignUnit(id uint64, owner int) {
 	c.mu.Lock()
 	c.last, c.owner[id] = c.last+1, owner
 	for i, n := range c.nodes {
+		if n.isolated.Load() {
+			continue
+		}
 		if delete(n.grants, id); i == owner {
 			n.grants[id] = c.last
 		}

@@ -70,6 +70,9 @@ type Options struct {
 	// Leased reports whether this node is in contact with the leader that assigns the groups of Cluster. While it
 	// is not, possibly no node evaluates them, so it renews their firing alerts. Nil means always.
 	Leased func() bool
+	// Exclusive reports whether a unit that Cluster has granted to this node certainly has no later owner. A grant can
+	// outlast that, so this node otherwise renews only the alerts that Alertmanager still has. Nil means always.
+	Exclusive func(unit uint64) bool
 	// Starting reports whether the process has just started, and is still discovering its scrape targets. New alerts
 	// on targets without current samples wait meanwhile, so it must become false in a bounded time. Nil means never.
 	Starting func() bool
@@ -157,6 +160,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Leased == nil {
 		o.Leased = func() bool { return true }
+	}
+	if o.Exclusive == nil {
+		o.Exclusive = func(uint64) bool { return true }
 	}
 	if o.Clock == nil {
 		o.Clock = clock.Real{}

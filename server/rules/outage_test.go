@@ -532,6 +532,42 @@ func TestUnrecordedAlertIsResolvedAfterAnOutage(t *testing.T) {
 	})
 }
 
+// The leader replaces an isolated node before its lease expires.
+func TestReplacedOwnerDoesNotRenewAResolvedAlert(t *testing.T) {
+	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]", func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(time.Minute, "ends=0", "continues=0")
+
+		c.nodes[0].isolated.Store(true)
+		c.nodes[0].fail()
+		p.until(10*time.Minute, "ends=0", "continues=0")
+		require.Equal(p.t, []string{"Down continues", "Down ends"}, p.firing())
+
+		c.assign("g", 1)
+		p.until(13*time.Minute, "ends=1", "continues=0")
+		require.Equal(p.t, []string{"Down continues"}, p.firing())
+	})
+}
+
+// Alertmanager has never received the alert, so a conditional renewal would not deliver it.
+func TestExclusiveOwnerDeliversAnAlertDuringAnOutage(t *testing.T) {
+	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]", func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		c.nodes[0].setCut(true)
+		p.until(time.Minute, "a=0")
+
+		p.unsynced.Store(true)
+		c.mu.Lock()
+		c.nodes[0].queue = nil
+		c.mu.Unlock()
+		c.nodes[0].setCut(false)
+		require.Empty(p.t, p.firing())
+
+		p.until(3 * time.Minute)
+		require.Equal(p.t, []string{"Down a"}, p.firing())
+	})
+}
+
 func TestOutageOfOneNodeDelaysNoResolution(t *testing.T) {
 	inCluster(t, outageRules, func(p *process, c *testCluster) {
 		c.assign("g", 1)

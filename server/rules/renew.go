@@ -14,7 +14,7 @@ func (m *Manager) renew() {
 		leads := m.o.leads()
 		for _, g := range m.list() {
 			if g.grant != 0 && (leads || g.spec.local) {
-				g.renew(g.source(), true)
+				g.renew(g.source(), g.isExclusive())
 			}
 		}
 		if !leads {
@@ -25,6 +25,11 @@ func (m *Manager) renew() {
 		}
 		m.renewOrphaned()
 	}
+}
+
+// isExclusive reports whether no other node can have taken over a running group, and resolved its alerts.
+func (g *group) isExclusive() bool {
+	return g.spec.local || g.o.Exclusive(g.spec.unit())
 }
 
 // extendAlerts lets the alerts of a standalone server that stops outlast its restart. In a cluster, another node continues them.

@@ -94,6 +94,10 @@ func (s *services) extendRules(o *rules.Options) (err error) {
 	o.Cluster = work
 	o.Outages.Cluster = work
 	o.Leased = func() bool { return work.Epoch() != 0 }
+	o.Exclusive = func(unit uint64) bool {
+		_, exclusive := work.Fence(unit)
+		return exclusive
+	}
 	o.Sync = func(ctx context.Context, w model.Applied) error {
 		ctx, cancel := context.WithTimeout(ctx, c.QueryTimeout)
 		defer cancel()

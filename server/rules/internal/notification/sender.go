@@ -93,8 +93,8 @@ func (s *Sender) SendDue(r Rule, slot time.Time, waited time.Duration, source al
 // Renew resends the firing alerts that an evaluation should have resent by now. It leaves alertstate.Alert.LastSentAt
 // unchanged, so the tolerance counts from the last evaluation that has sent an alert, even if the group moves.
 //
-// If this node does not own the group, the renewals are conditional. They only extend an alert that Alertmanager still
-// has, or has lost in a restart.
+// Unless this node certainly owns the group, the renewals are conditional. They only extend an alert that Alertmanager
+// still has, or has lost in a restart.
 func (s *Sender) Renew(r Rule, source alertmanager.Source, isOwner bool) {
 	s.resend(r, source, isOwner, func(e *alertstate.Entry, now time.Time) bool {
 		age := now.Sub(e.LastSentAt)
