@@ -33,6 +33,20 @@ func TestNextRunAtClockChanges(t *testing.T) {
 	}
 }
 
+// Release 0.7.0 accepts these steps. gronx 1.20.17 rejects the first two, and adds Sunday to the third.
+func TestScheduleStepsKeepTheirMeaning(t *testing.T) {
+	saturday := time.Date(2027, time.January, 9, 12, 0, 0, 0, time.UTC)
+	for schedule, want := range map[string]string{
+		"0 3 0/2 * *": "2027-01-10 03:00:00",
+		"0 0 1 0/3 *": "2027-03-01 00:00:00",
+		"0 3 * * 1/2": "2027-01-11 03:00:00",
+	} {
+		got, err := nextRun(schedule, saturday)
+		require.NoError(t, err, schedule)
+		require.Equal(t, want, got.Format(time.DateTime), schedule)
+	}
+}
+
 // testSchedule is a cron schedule with one value per field; -1 stands for "*".
 type testSchedule struct{ minute, hour, weekday int }
 
