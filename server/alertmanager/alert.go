@@ -32,3 +32,14 @@ type Source interface {
 	// recent state. It is called concurrently before each attempt, and must not block.
 	Withdrawn() bool
 }
+
+// isWithdrawn reports whether the alert must no longer be sent.
+func (a *Alert) isWithdrawn() bool {
+	return a.Source != nil && a.Source.Withdrawn()
+}
+
+// replaces reports whether the alert takes the place of a queued one with the same labels. A renewal is omitted if
+// Alertmanager does not have the alert, so it must not replace the notification that delivers it.
+func (a *Alert) replaces(queued *Alert) bool {
+	return !a.Renewal || queued.Renewal || queued.isWithdrawn()
+}

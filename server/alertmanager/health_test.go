@@ -185,6 +185,33 @@ func TestRenewalOnlyExtendsAlertsThatWouldExpire(t *testing.T) {
 	}
 }
 
+func TestRenewalDoesNotReplaceAnUndeliveredAlert(t *testing.T) {
+	for withdrawn, want := range map[bool][]string{false: {"in flight", "new"}, true: {"in flight"}} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &link{fault: "black hole", started: time.Now().Add(-time.Hour)}
+			s := open(t, nil)
+			s.Set([]alertmanager.Group{l.group()})
+			s.Send([]alertmanager.Alert{named("in flight", time.Hour)})
+			time.Sleep(time.Second)
+
+			owner := &source{}
+			queued := named("new", 4*time.Minute)
+			queued.Source = owner
+			s.Send([]alertmanager.Alert{queued})
+			owner.Store(withdrawn)
+
+			renewal := named("new", 4*time.Minute)
+			renewal.Renewal = true
+			renewal.LastSent = time.Now()
+			s.Send([]alertmanager.Alert{renewal})
+
+			l.set("")
+			time.Sleep(time.Minute)
+			require.Equal(t, want, l.take())
+		})
+	}
+}
+
 func TestRenewalRestoresAlertsAfterAlertmanagerRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &link{started: time.Now().Add(-time.Minute)}

@@ -286,10 +286,13 @@ func (t *target) add(alerts []*queuedAlert, now time.Time) {
 	t.mu.Lock()
 	before := len(t.mu.queue)
 	for _, a := range alerts {
-		if t.mu.latest[a.key] == nil {
+		old := t.mu.latest[a.key]
+		if old == nil {
 			t.mu.queue = append(t.mu.queue, a.key)
 		}
-		t.putLocked(a.key, a)
+		if old == nil || a.replaces(&old.Alert) {
+			t.putLocked(a.key, a)
+		}
 	}
 	trimmed, dropped := t.trimLocked(now), 0
 	if excess := len(t.mu.queue) - t.s.o.QueueLength; excess > 0 && now.After(t.mu.nextSweep) {
@@ -373,7 +376,7 @@ func (t *target) run(ctx context.Context) {
 // alerts that were not withdrawn.
 func (t *target) try(ctx context.Context, batch []Alert) ([]Alert, error) {
 	for n := 1; ; n++ {
-		batch = slices.DeleteFunc(batch, func(a Alert) bool { return a.Source != nil && a.Source.Withdrawn() })
+		batch = slices.DeleteFunc(batch, func(a Alert) bool { return a.isWithdrawn() })
 		if len(batch) == 0 {
 			return nil, nil
 		}
