@@ -138,13 +138,19 @@ func (g *group) run(ctx context.Context) {
 	g.mu.Lock()
 	g.mu.started = true
 	g.mu.Unlock()
+
+	announced := true
 	if g.o.Cluster != nil {
-		g.announce()
+		announced = g.announce()
 	} else {
 		g.extend()
 	}
 
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
+		if !announced {
+			announced = g.announce()
+		}
+
 		g.m.scheduled(g.spec.Key(), 1)
 		g.evaluate(ctx, g.next)
 		if ctx.Err() != nil { // The next owner repeats this iteration.

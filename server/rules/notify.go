@@ -35,13 +35,19 @@ func (g *group) renew(source alertmanager.Source, isOwner bool) {
 	}
 }
 
-// announce calls notification.Sender.Announce for all rules.
-func (g *group) announce() {
+// announce calls notification.Sender.Announce for all rules. It does nothing and returns false while another node can
+// have taken over the group.
+func (g *group) announce() bool {
+	if !g.isExclusive() {
+		return false
+	}
+
 	for _, r := range g.rules {
 		if r.isRenewable() {
 			g.sender.Announce(notifyingRule{g, r}, g.source())
 		}
 	}
+	return true
 }
 
 // extend calls notification.Sender.Extend for all rules except watchdogs, which must expire while the server is down.
