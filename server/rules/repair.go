@@ -9,7 +9,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
-	"github.com/strandline-db/strandline/server/rules/internal/outage"
+	"github.com/strandline-db/strandline/server/rules/internal/repair"
 	"github.com/strandline-db/strandline/server/rules/internal/repairer"
 	"github.com/strandline-db/strandline/server/rules/internal/schedule"
 )
@@ -18,6 +18,7 @@ import (
 func (m *Manager) repairResults(ctx context.Context, service *backfill.Service) {
 	repairer.Work(ctx, repairer.Options{
 		Groups:    m.recordingGroups,
+		Outages:   m.o.longOutages,
 		State:     m.o.repairState,
 		Arrivals:  m.o.Arrivals.tracker,
 		Evaluator: service,
@@ -77,17 +78,16 @@ func (r repairedRules) Prepare(ctx context.Context) (context.Context, *backfill.
 	source := arrival.Source{Group: r.spec.id(), Offset: r.spec.Offset, Repair: true}
 	return r.o.contextOf(ctx, access), &backfill.Repair{
 		Group:    liveGroup{spec: r.spec, access: access}.snapshot(time.Time{}),
-		Outages:  endedOutages(r.o.Outages.history()),
 		Client:   r.spec.party().Client(),
 		Appender: r.o.Arrivals.observing(r.o.Appender, source),
 	}
 }
 
-// endedOutages returns the periods that have ended.
-func endedOutages(history outage.History) (list []backfill.Period) {
-	for _, p := range history {
-		if !p.Ongoing() {
-			list = append(list, backfill.Period{From: p.Start, To: p.End})
+// longOutages returns the outages that have ended, and after which a repair may have to withdraw results.
+func (o *Options) longOutages() (list []repair.Span) {
+	for _, p := range o.Outages.history() {
+		if !p.Ongoing() && p.End.Sub(p.Start) >= backfill.MinOutage {
+			list = append(list, repair.Span{From: p.Start.UnixMilli(), To: p.End.UnixMilli()})
 		}
 	}
 	return list

@@ -153,6 +153,30 @@ func TestFirstResultsAfterADowntimeAreWithdrawn(t *testing.T) {
 	}
 }
 
+// The second process has not observed the downtime, and its predecessor has stopped before the withdrawal was due.
+func TestFirstResultsAfterADowntimeAreWithdrawnAfterARestart(t *testing.T) {
+	const file = "groups: [{name: g, query_offset: 0s, rules: [{record: available, expr: max(up) or vector(0)}]}]"
+	for name, downtime := range downtimes {
+		t.Run(name, func(t *testing.T) {
+			withRepair(t, time.Hour, func(p *process) {
+				p.until(time.Minute, "a=1")
+				p.set(file)
+				p.until(downtimeStart, "a=1")
+				downtime(p, file, true)
+				p.until(downtimeEnd)
+				downtime(p, file, false)
+				p.until(downtimeEnd + 25*time.Second)
+				p.until(downtimeEnd+2*time.Minute, "a=1")
+				require.Contains(t, p.runs("available"), "0")
+
+				p.restart(file)
+				p.until(downtimeEnd+10*time.Minute, "a=1")
+				require.NotContains(t, p.runs("available"), "0")
+			})
+		})
+	}
+}
+
 func TestFirstResultsAfterADowntimeAreKept(t *testing.T) {
 	const file = "groups: [{name: g, query_offset: 0s, rules: [{record: n, expr: 'count(last_over_time(up[1m])) or vector(0)'}]}]"
 	for name, c := range map[string]struct {

@@ -27,8 +27,8 @@ const (
 	longScrapeInterval = time.Minute
 	// resumeTime is the time that a series gets to resume after an outage. A rate requires two scrapes.
 	resumeTime = 2 * longScrapeInterval
-	// minOutage keeps an ordinary restart from withdrawing results if the lookback is short.
-	minOutage = 4 * time.Minute
+	// MinOutage keeps an ordinary restart from withdrawing results if the lookback is short.
+	MinOutage = 4 * time.Minute
 )
 
 // resumption is the time around the end of an outage in which live evaluation can have lacked series.
@@ -40,7 +40,7 @@ type resumption struct {
 // evaluation can still read with an instant selector.
 func (r *repairState) planResumptions(lookback time.Duration) {
 	for _, outage := range r.Outages {
-		if outage.To.Sub(outage.From) < max(lookback-longScrapeInterval, minOutage) {
+		if outage.To.Sub(outage.From) < max(lookback-longScrapeInterval, MinOutage) {
 			continue
 		}
 

@@ -61,7 +61,8 @@ type Ledger struct {
 		notBefore           int64 // for the next repair
 		pace                pace
 
-		missed []Span // see Record.Missed
+		missed  []Span // see Record.Missed
+		outages []Span // see Record.Outages; its elements are never modified
 		// postponed becomes outdated at postponedUntil.
 		postponed      Span
 		postponedUntil int64
@@ -111,6 +112,7 @@ func (l *Ledger) resumeLocked(saved Record, end, now int64) {
 		l.reportEditedLocked(Span{From: saved.Backlog.From, To: end}, saved.Backlog.Lag, now)
 	}
 
+	l.addOutagesLocked(saved.Outages, now)
 	for _, s := range saved.Missed {
 		l.addMissedLocked(s, now)
 	}
@@ -253,6 +255,7 @@ type Task struct {
 	Parts   []Part // must be repaired in this order
 	Rules   []Rule // must not be modified
 	Missed  []Span // see Record.Missed
+	Outages []Span // see Record.Outages; must not be modified
 	started int64
 }
 
@@ -278,6 +281,7 @@ func (l *Ledger) Start(now int64) Task {
 		Parts:   l.partsLocked(Span{From: l.mu.running.From, To: all.To}),
 		Rules:   slices.Clone(l.mu.rules),
 		Missed:  slices.Clone(l.mu.missed),
+		Outages: l.mu.outages,
 		started: now,
 	}
 }

@@ -27,6 +27,8 @@ type Record struct {
 	Unrepaired Unrepaired `json:"unrepaired,omitzero"`
 	// Missed has the slots that may have no live evaluation, in order. That also applies to all slots from Final on.
 	Missed []Span `json:"missed,omitempty"`
+	// Outages has the times of the recent long outages of the storage, in order.
+	Outages []Span `json:"outages,omitempty"`
 
 	Lateness Lateness `json:"lateness,omitzero"`
 	Backlog  Backlog  `json:"backlog,omitzero"`
@@ -89,6 +91,7 @@ func (l *Ledger) Unsaved(now int64) (_ Record, ok bool) {
 	r := Record{
 		Final:      min(l.mu.next, now) - finalAge,
 		Unrepaired: l.mu.unrepaired,
+		Outages:    l.mu.outages,
 		Lateness:   l.mu.lateness,
 		Backlog:    l.pendingBacklogLocked(),
 		Observed:   l.mu.observed,
@@ -120,7 +123,8 @@ func (l *Ledger) progressChangedLocked(r Record, now int64) bool {
 	advances := r.Final > saved.Final && now-l.mu.savedAt >= finalAge
 	reportChanged := r.Unrepaired != saved.Unrepaired || r.Blocked != saved.Blocked
 	latenessChanged := r.Backlog.From != saved.Backlog.From || r.Lateness.Start != saved.Lateness.Start
-	return advances || r.Final < saved.Final || reportChanged || latenessChanged
+	outagesChanged := !slices.Equal(r.Outages, saved.Outages)
+	return advances || r.Final < saved.Final || reportChanged || latenessChanged || outagesChanged
 }
 
 // rulesChangedLocked reports whether the rules must be saved. A Record has at most share series of each.

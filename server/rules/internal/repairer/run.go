@@ -110,9 +110,8 @@ func requestFor(request backfill.Repair, task repair.Task, part repair.Part) *ba
 	request.Slot = time.UnixMilli(part.Slot)
 	request.From = time.UnixMilli(part.From)
 	request.To = time.UnixMilli(part.To)
-	for _, s := range task.Missed {
-		request.Missed = append(request.Missed, backfill.Period{From: time.UnixMilli(s.From), To: time.UnixMilli(s.To)})
-	}
+	request.Missed = periodsOf(task.Missed)
+	request.Outages = periodsOf(task.Outages)
 
 	for i, rule := range task.Rules {
 		known := backfill.RepairedRule{Series: rule.Series, OtherSlots: []time.Time{time.UnixMilli(rule.Since)}}
@@ -137,6 +136,13 @@ func combine(o repair.Outcome, res backfill.RepairResult) repair.Outcome {
 		o.PostponedUntil = max(o.PostponedUntil, res.DecidedAt.UnixMilli())
 	}
 	return o
+}
+
+func periodsOf(spans []repair.Span) (periods []backfill.Period) {
+	for _, s := range spans {
+		periods = append(periods, backfill.Period{From: time.UnixMilli(s.From), To: time.UnixMilli(s.To)})
+	}
+	return periods
 }
 
 func spanOf(p backfill.Period) repair.Span {
