@@ -142,6 +142,9 @@ func (j *judge) allowServerFault(s *scene, in input) {
 			delayed.from = p.from.Add(-interval)
 		} else if s.fault.impact == promotion {
 			delayed.period = delayed.extended(trialWait)
+		} else if in.source == allAgents {
+			// The agent that is always late can count as a backlog for the whole minute. The alert fires in the next evaluation.
+			delayed.period = delayed.extended(interval + j.delay)
 		}
 		if s.fault.impact == takeover {
 			delayed = stall{period: p, limit: takeoverTime}
