@@ -75,6 +75,10 @@ func TestJudge(t *testing.T) {
 			{got: seconds(1219, 1500), err: excess},
 			{got: seconds(1321, 1500), err: missing},
 		}},
+		{name: "outage with a late agent", alert: "HostsDraining", fault: "no-quorum", healed: 1200, condition: seconds(1100, 1800), outcomes: []outcome{
+			{got: seconds(1351, 1800)},
+			{got: seconds(1352, 1800), err: missing},
+		}},
 		{name: "end during an outage", alert: "Saturated", fault: "no-quorum", healed: 1200, condition: seconds(500, 1100), outcomes: []outcome{
 			{got: seconds(560, 1288)},
 			{got: seconds(560, 1289), err: excess},
