@@ -36,6 +36,8 @@ type group struct {
 	retired context.Context
 	discard context.CancelFunc
 	sender  *notification.Sender
+	// unannounced is set from a takeover until announce has resent the alerts.
+	unannounced atomic.Bool
 	// ledger is nil unless the group runs, and has results that can be repaired.
 	ledger atomic.Pointer[groupLedger]
 
@@ -139,18 +141,14 @@ func (g *group) run(ctx context.Context) {
 	g.mu.started = true
 	g.mu.Unlock()
 
-	announced := true
 	if g.o.Cluster != nil {
-		announced = g.announce()
+		g.unannounced.Store(true)
+		g.announce()
 	} else {
 		g.extend()
 	}
 
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
-		if !announced {
-			announced = g.announce()
-		}
-
 		g.m.scheduled(g.spec.Key(), 1)
 		g.evaluate(ctx, g.next)
 		if ctx.Err() != nil { // The next owner repeats this iteration.

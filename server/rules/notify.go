@@ -35,11 +35,11 @@ func (g *group) renew(source alertmanager.Source, isOwner bool) {
 	}
 }
 
-// announce calls notification.Sender.Announce for all rules. It does nothing and returns false while another node can
-// have taken over the group.
-func (g *group) announce() bool {
-	if !g.isExclusive() {
-		return false
+// announce calls notification.Sender.Announce for all rules, once after a takeover. It does nothing while another node can
+// have taken over in turn, so each round of renewals calls it again.
+func (g *group) announce() {
+	if !g.isExclusive() || !g.unannounced.Swap(false) {
+		return
 	}
 
 	for _, r := range g.rules {
@@ -47,7 +47,6 @@ func (g *group) announce() bool {
 			g.sender.Announce(notifyingRule{g, r}, g.source())
 		}
 	}
-	return true
 }
 
 // extend calls notification.Sender.Extend for all rules except watchdogs, which must expire while the server is down.

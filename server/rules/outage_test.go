@@ -601,7 +601,7 @@ func TestAnnouncementFollowsWhenTheOwnerIsExclusive(t *testing.T) {
 		require.Empty(p.t, p.firing())
 
 		exclusive.Store(true)
-		p.until(45*time.Second, "a=0")
+		p.until(50*time.Second, "a=0")
 		require.Equal(p.t, []string{"Down a"}, p.firing())
 	})
 }

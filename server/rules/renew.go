@@ -14,6 +14,7 @@ func (m *Manager) renew() {
 		leads := m.o.leads()
 		for _, g := range m.list() {
 			if g.grant != 0 && (leads || g.spec.local) {
+				g.announce()
 				g.renew(g.source(), g.isExclusive())
 			}
 		}
