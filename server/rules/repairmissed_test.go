@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/rules/internal/repair"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -175,6 +176,31 @@ func TestFirstResultsAfterADowntimeAreWithdrawnAfterARestart(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An earlier owner of the group has failed long before the quorum was lost, so it has observed another start.
+func TestFirstResultsAreWithdrawnDespiteAnEarlierObservation(t *testing.T) {
+	const file = "groups: [{name: g, query_offset: 0s, rules: [{record: available, expr: max(up) or vector(0)}]}]"
+	const (
+		start = 30 * time.Minute
+		end   = 40 * time.Minute
+	)
+	withRepair(t, time.Hour, func(p *process) {
+		p.until(time.Minute, "a=1")
+		p.set(file)
+		p.until(start, "a=1")
+		p.unsynced.Store(true)
+		p.until(end)
+		p.unsynced.Store(false)
+
+		earlier := repair.Span{From: p.start.Add(2 * time.Minute).UnixMilli(), To: p.start.Add(end).UnixMilli()}
+		p.m.list()[0].ledger.Load().ObserveOutages([]repair.Span{earlier}, time.Now().UnixMilli())
+		p.until(end + 25*time.Second)
+		require.Contains(t, p.runs("available"), "0")
+
+		p.until(end+10*time.Minute, "a=1")
+		require.NotContains(t, p.runs("available"), "0")
+	})
 }
 
 func TestFirstResultsAfterADowntimeAreKept(t *testing.T) {

@@ -67,20 +67,29 @@ type unseenInput struct {
 
 // precedesResumption reports whether a result of a rule depends on a series that had not resumed after an outage.
 func (b *batch) precedesResumption(ctx context.Context, key string, r *plannedRule, sample promql.Sample) (bool, error) {
-	t := b.timeOf(b.stepAt(sample.T))
-	slot := t.Add(b.group.spec.Offset)
-	index := slices.IndexFunc(b.repair.resumptions, func(x resumption) bool { return x.slots.contains(slot) })
-	if index < 0 || isStaleMarker(sample) {
+	if isStaleMarker(sample) {
 		return false, nil
 	}
 
-	unseen, err := b.unseenInputs(ctx, r, index)
-	if err != nil {
-		return false, err
-	}
+	t := b.timeOf(b.stepAt(sample.T))
+	slot := t.Add(b.group.spec.Offset)
+	for index, candidate := range b.repair.resumptions {
+		if !candidate.slots.contains(slot) {
+			continue
+		}
 
-	result := model.LabelsOf(key)
-	return slices.ContainsFunc(unseen, func(in unseenInput) bool { return in.affects(in.times, result, t.UnixMilli()-in.offset) }), nil
+		unseen, err := b.unseenInputs(ctx, r, index)
+		if err != nil {
+			return false, err
+		}
+
+		result := model.LabelsOf(key)
+		affects := func(in unseenInput) bool { return in.affects(in.times, result, t.UnixMilli()-in.offset) }
+		if slices.ContainsFunc(unseen, affects) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // unseenInputs reads the input of a rule for one resumption. It does so once per batch, because the previous rules of the batch

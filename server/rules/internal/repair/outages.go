@@ -5,8 +5,12 @@ import (
 	"slices"
 )
 
-// maxOutages limits Record.Outages. Above it, the oldest ones are discarded.
-const maxOutages = 16
+const (
+	// maxOutages limits Record.Outages. Above it, the oldest ones are discarded.
+	maxOutages = 16
+	// maxClockLead is how far in the future an outage can end. A later end comes from a clock that has been set back since.
+	maxClockLead = 60 * second
+)
 
 // ObserveOutages records the long outages of the storage that this node has observed. The Record keeps them, because a node
 // forgets them when it restarts, which can precede their repair.
@@ -16,22 +20,14 @@ func (l *Ledger) ObserveOutages(outages []Span, now int64) {
 	l.addOutagesLocked(outages, now)
 }
 
-// addOutagesLocked merges outages that overlap, because each node observes slightly different times. It discards those
-// whose following slots no repair can reach.
+// addOutagesLocked also discards the outages that no repair can reach. It does not merge those that overlap: a node that has
+// failed before the others observes an earlier start, and only the samples can show which one is correct.
 func (l *Ledger) addOutagesLocked(added []Span, now int64) {
-	all := slices.Concat(l.mu.outages, added)
-	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
-
-	var merged []Span
-	for _, s := range all {
-		if last := len(merged) - 1; last >= 0 && s.From <= merged[last].To {
-			merged[last] = merged[last].Union(s)
-		} else {
-			merged = append(merged, s)
-		}
-	}
-
 	oldest := now - l.window - evaluationHistory
-	merged = slices.DeleteFunc(merged, func(s Span) bool { return s.To < oldest })
-	l.mu.outages = merged[max(0, len(merged)-maxOutages):]
+	all := slices.Concat(l.mu.outages, added)
+	all = slices.DeleteFunc(all, func(s Span) bool { return s.To < oldest || s.To > now+maxClockLead })
+
+	slices.SortFunc(all, func(a, b Span) int { return cmp.Or(cmp.Compare(a.To, b.To), cmp.Compare(a.From, b.From)) })
+	all = slices.Compact(all)
+	l.mu.outages = all[max(0, len(all)-maxOutages):]
 }

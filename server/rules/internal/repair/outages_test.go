@@ -9,7 +9,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 )
 
-func TestOutagesAreSavedMergedAndExpired(t *testing.T) {
+func TestOutagesAreSavedAndExpired(t *testing.T) {
 	const start = 1_000_000 * second
 	open := func(saved Record) *Ledger {
 		return NewLedger(arrival.Schedule{Interval: 10 * time.Second}, time.Hour, []Definition{{Digest: 1}}, saved, start, start)
@@ -33,8 +33,15 @@ func TestOutagesAreSavedMergedAndExpired(t *testing.T) {
 	require.False(t, changed, "a known outage requires no save")
 
 	next := open(saved)
-	next.ObserveOutages([]Span{{From: start - 595*second, To: start - 5*second}}, start)
-	require.Equal(t, []Span{{From: start - 600*second, To: start - 5*second}}, save(next, start).Outages)
+	overlapping := Span{From: start - 2400*second, To: start - 5*second}
+	next.ObserveOutages([]Span{overlapping}, start)
+	require.Equal(t, []Span{observed[0], overlapping}, save(next, start).Outages)
+
+	const jumped = start + 600*second
+	next.ObserveOutages([]Span{{From: start, To: jumped}}, jumped)
+	require.Len(t, save(next, jumped).Outages, 3)
+	next.ObserveOutages(nil, start)
+	require.Len(t, save(next, start).Outages, 2, "the clock was set back")
 
 	const later = start + 2*3600*second
 	next.ObserveOutages(observed, later)

@@ -27,7 +27,7 @@ type Record struct {
 	Unrepaired Unrepaired `json:"unrepaired,omitzero"`
 	// Missed has the slots that may have no live evaluation, in order. That also applies to all slots from Final on.
 	Missed []Span `json:"missed,omitempty"`
-	// Outages has the times of the recent long outages of the storage, in order.
+	// Outages has the times of the recent long outages of the storage, as each owner has observed them. They can overlap.
 	Outages []Span `json:"outages,omitempty"`
 
 	Lateness Lateness `json:"lateness,omitzero"`
