@@ -3,7 +3,6 @@ package ingest
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -84,13 +83,12 @@ func (h *jsonHistogram) UnmarshalJSON(b []byte) error {
 }
 
 // unmarshalElement decodes a list element that must start with the given byte. By default,
-// encoding/json continues after an element of the wrong type, and allocates memory for each
-// that lineMemory does not account for.
+// encoding/json also accepts null, and a list of numbers as bytes.
 func unmarshalElement(b []byte, first byte, v any, message string) error {
 	if b[0] != first {
 		return errors.New(message)
 	}
-	return json.Unmarshal(b, v)
+	return decodeJSON(b, v)
 }
 
 // jsonValue is a single value, encoded like an element of jsonValues.
@@ -245,15 +243,18 @@ func readLine(text []byte) (line jsonLine, err error) {
 	if plain, ok := readPlainLine(text); ok {
 		return plain, nil
 	}
-	err = json.Unmarshal(text, &line)
-	if _, is := errors.AsType[*json.SyntaxError](err); is {
-		err = json.Unmarshal(quoteNumbers(text), &line)
+
+	err = decodeJSON(text, &line)
+	if isSyntaxError(err) {
+		line = jsonLine{}
+		err = decodeJSON(quoteNumbers(text), &line)
 	}
-	if e, is := errors.AsType[*json.UnmarshalTypeError](err); is {
-		err = fmt.Errorf("unexpected %.100s in %s", e.Value, cmp.Or(e.Field, "place of a series object"))
-	} else if err == nil && line.Timestamps == nil && line.Histograms == nil && line.Exemplars == nil {
+
+	if err != nil {
+		err = explainDecodeError(err)
+	} else if line.Timestamps == nil && line.Histograms == nil && line.Exemplars == nil {
 		err = errors.New("timestamps are missing")
-	} else if err == nil && slices.Contains(line.Timestamps, 0) && nullTimestamp.Match(text) {
+	} else if slices.Contains(line.Timestamps, 0) && nullTimestamp.Match(text) {
 		err = errors.New("a timestamp is null")
 	}
 	if err == nil {
