@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"time"
@@ -53,6 +54,8 @@ func startDeltaLedger(d *deployment) *deltaLedger {
 		otlpmetrichttp.WithEndpointURL(d.ingress.externalURL+"/v1/metrics"),
 		otlpmetrichttp.WithHeaders(map[string]string{"Authorization": "Basic " + credentials}),
 		otlpmetrichttp.WithCompression(otlpmetrichttp.GzipCompression),
+		// With the default client, the timeout also covers all retries, which must outlast every fault.
+		otlpmetrichttp.WithHTTPClient(&http.Client{Timeout: 10 * time.Second}),
 		otlpmetrichttp.WithRetry(otlpmetrichttp.RetryConfig{Enabled: true, InitialInterval: 200 * time.Millisecond, MaxInterval: time.Second}))
 	require.NoError(d.t, errors.Join(errs[:]...))
 	l.stop = inBackground(d.t, time.Second, l.export)
