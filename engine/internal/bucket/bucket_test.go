@@ -164,7 +164,6 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		_, _ = decode(key, b)
-		//lint:ignore SA1019 S2 is part of the stored format.
 		_, _ = decode(key, frame().Encode(firstVersion, s2.Encode(nil, b)))
 		c, last := Section{First: 41, Last: 46, Size: int64(len(b)), CRC: header.Checksum(b)}, uint64(40)
 		_ = new(Segment).Entries(c, b, func(e Entry) error {

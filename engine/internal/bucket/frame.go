@@ -43,7 +43,6 @@ func encodeHeader(version uint32, v any) ([]byte, error) {
 	if len(text) > MaxBytes {
 		return nil, fmt.Errorf("the object has %d bytes, more than the maximum of %d", len(text), MaxBytes)
 	}
-	//lint:ignore SA1019 S2 is part of the stored format.
 	return frame().Encode(version, s2.EncodeBetter(nil, text)), nil
 }
 

@@ -108,7 +108,6 @@ func (w *SectionWriter) Add(e Entry) {
 func (w *SectionWriter) Blocks() [][]byte {
 	if len(w.open) > 0 {
 		w.scratch = slices.Grow(w.scratch[:0], 4+s2.MaxEncodedLen(len(w.open)))
-		//lint:ignore SA1019 S2 is part of the stored format.
 		n := len(s2.Encode(w.scratch[4:cap(w.scratch)], w.open))
 		w.blocks = append(w.blocks, bytes.Clone(binary.LittleEndian.AppendUint32(w.scratch, uint32(n))[:4+n]))
 		w.open, w.prev = w.open[:0], Entry{}

@@ -58,7 +58,6 @@ type objectState struct {
 func (s *objectState) encode() ([]byte, error) {
 	text, err := json.Marshal(s)
 	if len(text) > model.MaxRecordValue {
-		//lint:ignore SA1019 S2 is part of the stored format.
 		return append([]byte(compressedState), s2.EncodeBetter(nil, text)...), nil
 	}
 	return text, err
