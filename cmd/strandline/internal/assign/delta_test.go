@@ -60,18 +60,49 @@ func TestOnlyChangesAreSent(t *testing.T) {
 	})
 }
 
+// setCosts sets the cost of all units that a node runs.
+func (n *network) setCosts(name string, cost float64) {
+	costs := map[uint64]float64{}
+	for id := range n.grants(name) {
+		costs[id] = cost
+	}
+	n.work(name).SetCosts(costs)
+}
+
 func TestCostsAreReportedPeriodically(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		for name, cost := range map[string]float64{"n1": 4, "n2": 1, "n3": 1} {
-			costs := map[uint64]float64{}
-			for id := range n.grants(name) {
-				costs[id] = cost
-			}
-			n.work(name).SetCosts(costs)
+			n.setCosts(name, cost)
 		}
 		n.after(time.Second, "10 10 10")
 		time.Sleep(costInterval)
 		require.Less(t, len(n.grants("n1")), 8)
+	})
+}
+
+// A unit whose cost depended on its owner could move back and forth with each plan.
+func TestReturningUnitKeepsItsLatestCost(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.set("n2", "draining")
+		n.set("n3", "draining")
+		n.after(2*time.Second, "30 0 0")
+		n.setCosts("n1", 4)
+		time.Sleep(costInterval + time.Second)
+
+		n.set("n1", "draining")
+		n.set("n2", "")
+		n.after(2*time.Second, "0 30 0")
+		n.setCosts("n2", 1)
+		time.Sleep(costInterval + time.Second)
+
+		n.set("n1", "")
+		n.set("n2", "draining")
+		n.after(2*time.Second, "30 0 0")
+		units := n.members["n1"].decision.Load().units[Targets]
+		require.Len(t, units, testUnits)
+		for id, u := range units {
+			require.Equal(t, 1.0, u.cost, "unit %d", id)
+		}
 	})
 }
 

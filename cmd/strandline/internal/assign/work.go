@@ -27,12 +27,10 @@ type Work struct {
 	offers  map[uint64]uint64
 	sources map[uint64]Source // by their own IDs
 	grants  map[uint64]holding
-	costs   map[uint64]float64
 	memory  memory
 
 	// These are guarded by m.mu too.
-	reportedCosts  map[uint64]float64 // costs when the leader last requested them
-	reportedMemory memory             // likewise, unless it has changed significantly since
+	reportedMemory memory // when the leader last requested the costs, unless it has changed significantly since
 	unreachable    list
 	lists          [listsPerShare]history
 	listsOutdated  bool
@@ -42,6 +40,10 @@ type Work struct {
 type holding struct {
 	grant uint64 // see Work.Grant
 	after int64  // see grant.Time
+
+	// A cost ends with its grant. If two nodes reported different costs for a unit, each plan could move it to the other one.
+	cost         float64 // 0 until it is measured
+	reportedCost float64 // cost when the leader last requested it
 }
 
 // Offer replaces the versions of the units that this node can run. A unit whose version changes loses
@@ -72,11 +74,11 @@ func (w *Work) changedLocked() {
 	}
 }
 
-// runningLocked returns the costs of the granted units.
-func (w *Work) runningLocked(costs map[uint64]float64) map[uint64]float64 {
+// runningLocked returns the reported costs of the granted units.
+func (w *Work) runningLocked() map[uint64]float64 {
 	running := make(map[uint64]float64, len(w.grants))
-	for id := range w.grants {
-		running[id] = costs[id]
+	for id, h := range w.grants {
+		running[id] = h.reportedCost
 	}
 	return running
 }
@@ -84,14 +86,18 @@ func (w *Work) runningLocked(costs map[uint64]float64) map[uint64]float64 {
 // updateListsLocked adds the current state to w.lists. Costs change constantly, so it updates them only on request.
 func (w *Work) updateListsLocked(costs bool) {
 	if costs {
-		w.reportedCosts = w.costs
+		for id, h := range w.grants {
+			h.reportedCost = h.cost
+			w.grants[id] = h
+		}
 		w.reportedMemory = w.memory
 	}
 	if !costs && !w.listsOutdated {
 		return
 	}
+
 	w.listsOutdated = false
-	s := newShare(w.offers, w.m.mu.settings, w.runningLocked(w.reportedCosts), w.sources)
+	s := newShare(w.offers, w.m.mu.settings, w.runningLocked(), w.sources)
 	s[sizeList] = w.reportedMemory.sizes
 	s[unreachableList] = w.unreachable
 	for i, l := range s {
@@ -131,7 +137,11 @@ func (w *Work) Epoch() uint64 {
 func (w *Work) SetCosts(costs map[uint64]float64) {
 	w.m.lock()
 	defer w.m.mu.Unlock()
-	w.costs = costs
+
+	for id, h := range w.grants {
+		h.cost = costs[id]
+		w.grants[id] = h
+	}
 }
 
 // Confirm reports whether this node may record that a unit or some of its series are absent. That is
