@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -101,4 +102,29 @@ func TestExclusiveOwnerDeliversAnAlertDuringAnOutage(t *testing.T) {
 		p.until(3 * time.Minute)
 		require.Equal(p.t, []string{"Down a"}, p.firing())
 	})
+}
+
+// The second owner resolves the alert, and loses the group before it has finished that iteration. Both owners then have
+// a state for the same slot.
+func TestReturningGroupContinuesAnInterruptedIteration(t *testing.T) {
+	const file = "groups: [{name: g, rules: [{alert: Down, expr: up == 0}, {record: targets, expr: count(up)}]}]"
+	for name, nextOwner := range map[string]int{"the first owner": 0, "a third node": 2} {
+		inCluster(t, file, func(p *process, c *testCluster) {
+			c.assign("g", 0)
+			p.until(time.Minute, "a=0")
+			require.Equal(t, []string{"Down a"}, p.firing(), name)
+
+			c.assign("g", 1)
+			p.slow.Store(int64(time.Second))
+			for elapsed := time.Minute; len(p.firing()) > 0; elapsed += 100 * time.Millisecond {
+				require.Less(t, elapsed, 2*time.Minute, name)
+				p.until(elapsed, "a=1")
+			}
+			p.sent()
+
+			c.assign("g", nextOwner)
+			p.until(3*time.Minute, "a=1")
+			require.NotContains(t, strings.Join(p.sent(), ","), "firing", name)
+		})
+	}
 }

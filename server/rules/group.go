@@ -43,6 +43,8 @@ type group struct {
 
 	checkpoints checkpoint.Writer
 	omitsAlerts bool // the last checkpoint was full
+	// takeovers is higher than that of the state from which the group continues.
+	takeovers uint64
 
 	grant  uint64        // under which the group runs; 0 if it does not
 	next   time.Time     // the first slot that has not been evaluated; zero until the group has its state

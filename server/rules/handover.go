@@ -145,12 +145,22 @@ func (m *Manager) maintain() {
 
 // groupState is the state of a stopped group, as it is sent to the next owner.
 type groupState struct {
-	Next, At time.Time
-	Took     time.Duration
-	Waited   time.Duration `json:",omitempty"` // see group.waited
-	Stale    []labels.Labels
-	Sent     []byte // the stored checkpoint
-	Rules    []ruleState
+	Next, At  time.Time
+	Took      time.Duration
+	Waited    time.Duration `json:",omitempty"` // see group.waited
+	Takeovers uint64        `json:",omitempty"` // see group.takeovers
+	Stale     []labels.Labels
+	Sent      []byte // the stored checkpoint
+	Rules     []ruleState
+}
+
+// isLaterThan reports whether a state is more recent than another one of the same group. An interrupted iteration
+// changes alerts without advancing the slot, so the slots alone do not show that.
+func (s *groupState) isLaterThan(other *groupState) bool {
+	if s.Next.Equal(other.Next) {
+		return s.Takeovers > other.Takeovers
+	}
+	return s.Next.After(other.Next)
 }
 
 type ruleState struct {
@@ -166,7 +176,7 @@ type ruleState struct {
 
 // state returns the state of a group that has stopped.
 func (g *group) state() *groupState {
-	s := &groupState{Next: g.next, Waited: g.waited, Stale: g.stale, Sent: g.checkpoints.Stored}
+	s := &groupState{Next: g.next, Waited: g.waited, Takeovers: g.takeovers, Stale: g.stale, Sent: g.checkpoints.Stored}
 	s.Took, s.At = g.timing()
 
 	for _, r := range g.rules {
@@ -247,7 +257,7 @@ func (m *Manager) takeOver(ctx context.Context, g *group) {
 	}
 	states, unreachable, _ := callState.OnPeers(ctx, m.o.Cluster, g.spec.Key()) // The checkpoint replaces the state of a node that fails.
 	for _, s := range states {
-		if s != nil && s.Next.After(latest.Next) {
+		if s != nil && s.isLaterThan(latest) {
 			latest = s
 		}
 	}
@@ -255,6 +265,7 @@ func (m *Manager) takeOver(ctx context.Context, g *group) {
 		return
 	}
 
+	g.takeovers = latest.Takeovers + 1
 	stored := g.loadCheckpoint()
 	age := m.o.Clock.Now().Sub(latest.Next) - latest.Waited
 
