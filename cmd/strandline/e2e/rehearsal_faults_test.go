@@ -235,7 +235,7 @@ func (s *scene) starveAll() (heal func()) {
 // moveNodeAway gives a node the round-trip time of another region.
 func (s *scene) moveNodeAway() (heal func()) {
 	s.minDuration = max(s.minDuration, lastingTime)
-	return s.delay(s.pick(s.roles.shardLeaders, s.nodes), 100*time.Millisecond)
+	return s.delay(s.pickScraper(s.roles.shardLeaders), 100*time.Millisecond)
 }
 
 // blockTargets drops the packets of a node to all targets, as a missing firewall entry would.
@@ -298,7 +298,7 @@ func (s *scene) cutOneLink() (heal func()) {
 }
 
 func (s *scene) delayNode() (heal func()) {
-	n := s.pick(s.roles.shardLeaders, s.nodes)
+	n := s.pickScraper(s.roles.shardLeaders)
 	s.expectUnhealthy("slow", n)
 	return s.delay(n, 300*time.Millisecond)
 }

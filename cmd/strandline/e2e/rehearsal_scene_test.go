@@ -75,7 +75,7 @@ func (r *rehearsal) awaitWorkers(nodes []*rehearsalNode) (workers []*rehearsalNo
 				return err
 			}
 			alerts := slices.ContainsFunc(assignedGroups(metrics), func(g string) bool { return strings.Contains(g, conditionGroupPrefix) })
-			if alerts && strings.Contains(metrics, "\nstrandline_scrape_active 1\n") {
+			if alerts && hasTargets(metrics) {
 				workers = append(workers, n)
 			}
 		}
@@ -103,11 +103,37 @@ func (r *rehearsal) awaitNoGroups(n *rehearsalNode) {
 func (r *rehearsal) awaitTargets(n *rehearsalNode) {
 	r.await(fmt.Sprint("targets on ", n), func() error {
 		metrics, err := get(r.t.Context(), n.base+"/metrics")
-		if err == nil && !strings.Contains(metrics, "\nstrandline_scrape_active 1\n") {
+		if err == nil && !hasTargets(metrics) {
 			return errors.New("it has none")
 		}
 		return err
 	})
+}
+
+// awaitScrapers returns those of the nodes that scrape targets, once there is one.
+func (r *rehearsal) awaitScrapers(nodes []*rehearsalNode) (scrapers []*rehearsalNode) {
+	r.await(fmt.Sprint("targets on one of ", nodes), func() error {
+		scrapers = nil
+		for _, n := range nodes {
+			metrics, err := get(r.t.Context(), n.base+"/metrics")
+			if err != nil {
+				return err
+			}
+			if hasTargets(metrics) {
+				scrapers = append(scrapers, n)
+			}
+		}
+		if len(scrapers) == 0 {
+			return errors.New("they have none")
+		}
+		return nil
+	})
+	return scrapers
+}
+
+// hasTargets reports whether a node's metrics show that it scrapes targets.
+func hasTargets(metrics string) bool {
+	return strings.Contains(metrics, "\nstrandline_scrape_active 1\n")
 }
 
 // assignedGroups returns the rule groups in a node's metrics, except for the built-in one that every node evaluates.
@@ -153,6 +179,14 @@ func (s *scene) sometimesLeader(nodes []*rehearsalNode) []*rehearsalNode {
 func (s *scene) pickWorker() *rehearsalNode {
 	workers := s.awaitWorkers(s.unharmed(s.nodes))
 	return s.pick(s.sometimesLeader(workers), workers)
+}
+
+// pickScraper chooses a victim that has targets now, if possible a preferred node. A node that has just restarted has
+// none, and gets none while it keeps pausing, because targets move for balance only to a node that responds steadily.
+func (s *scene) pickScraper(preferred []*rehearsalNode) *rehearsalNode {
+	scrapers := s.awaitScrapers(s.unharmed(s.nodes))
+	preferred = slices.DeleteFunc(slices.Clone(preferred), func(n *rehearsalNode) bool { return !slices.Contains(scrapers, n) })
+	return s.pick(preferred, scrapers)
 }
 
 // pickReplica chooses a victim whose replicas will be unavailable, if possible a preferred node or a worker. Every
