@@ -3,9 +3,9 @@
 // The work consists of units. A unit has an ID, which is the same on all nodes, and a version, which is a
 // digest of its configuration. Each node offers the units that it could run (member.go). The leader of
 // the metadata group collects the offers in rounds (coordinator.go, peer.go), elects the units that run (election.go),
-// chooses an owner for each by measured cost (plan.go), and grants the units to their owners. Hashing would need no
-// coordinator, but it balances neither a few large targets nor a few dozen groups, and it assigns work to nodes that
-// lack its configuration.
+// chooses an owner for each by measured cost (plan.go, balance.go), and grants the units to their owners. Hashing would
+// need no coordinator, but it balances neither a few large targets nor a few dozen groups, and it assigns work to nodes
+// that lack its configuration.
 //
 // Reports and grants contain only changes (list.go, delta.go, FORMAT.md). Plans run in the background (planner.go), and
 // the rounds meanwhile renew the leases according to the previous decision (decision.go).

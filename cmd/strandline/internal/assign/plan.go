@@ -7,15 +7,9 @@ import (
 	"time"
 )
 
-const (
-	// tolerance is the ratio between the loads of two nodes up to which no unit moves between them.
-	tolerance = 1.2
-	// moveMargin inflates the cost of a unit at its destination, so that noise does not move it back.
-	moveMargin = 1.25
-	// optionalFill is the part of a node's capacity that can be filled with units that work well where they are. The
-	// rest lets them grow without moving back.
-	optionalFill = 0.9
-)
+// optionalFill is the part of a node's capacity that can be filled with units that work well where they are. The
+// rest lets them grow without moving back.
+const optionalFill = 0.9
 
 // node is a node's part in the plan for one kind of work.
 type node struct {
@@ -29,7 +23,7 @@ type node struct {
 
 	load    float64 // cost of its units
 	used    float64 // size of its units
-	visited float64 // cost of those that rebalance has visited
+	visited float64 // cost of those that balance has visited
 }
 
 // fitness ranks a node for one kind of work; see byPreference.
@@ -95,6 +89,7 @@ func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]uni
 		p.runners = runners[p.id]
 		p.retain(previous[p.id])
 	}
+
 	total := weigh(placements)
 	slices.SortFunc(placements, func(a, b *placement) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.id, b.id)) })
 	for _, p := range placements {
@@ -105,9 +100,10 @@ func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]uni
 	for _, p := range placements {
 		p.promote()
 	}
+	balance(placements, nodes, total)
+
 	units := make(map[uint64]unit, len(placements))
 	for _, p := range placements {
-		p.rebalance(total)
 		version := p.versions[p.outcome.candidates[p.owner.name].version-1]
 		units[p.id] = unit{p.owner.name, version, p.cost, p.size}
 	}
@@ -238,50 +234,4 @@ func (p *placement) firstFit(tiers [][]*node, fill float64) (best *node) {
 		}
 	}
 	return nil
-}
-
-// rebalance moves a unit within its tier if that evens out the load. It must be called in the order of descending weight.
-func (p *placement) rebalance(totalLoad float64) {
-	from := p.owner
-	tier := p.outcome.tiers[p.tier()]
-	meanLoad := totalLoad / float64(len(tier))
-	if idlest, emptiest := p.destinations(tier); from.settled && idlest != nil {
-		switch needed := from.visited + p.weight; {
-		case from.load > tolerance*idlest.load && idlest.load+moveMargin*p.weight < from.load:
-			p.moveTo(idlest)
-		case needed > tolerance*meanLoad && emptiest.visited+moveMargin*p.weight < needed:
-			p.moveTo(emptiest) // The large units alone overload the owner. This one displaces smaller ones.
-		}
-	}
-	p.owner.visited += p.weight
-}
-
-// destinations returns the nodes with the lowest load and the lowest visited load among those to which the unit can
-// move for balance, or nil if there are none.
-func (p *placement) destinations(tier []*node) (idlest, emptiest *node) {
-	for _, n := range tier {
-		// A node that runs the unit without owning it has outdated state, and must stop it first.
-		if n == p.owner || !n.settled || p.runsOn(n) {
-			continue
-		}
-		if !n.fits(p, optionalFill) || n.suspect() && !p.owner.suspect() {
-			continue
-		}
-		if idlest == nil || n.load < idlest.load {
-			idlest = n
-		}
-		if emptiest == nil || n.visited < emptiest.visited {
-			emptiest = n
-		}
-	}
-	return idlest, emptiest
-}
-
-func (p *placement) runsOn(n *node) bool {
-	for _, r := range p.runners {
-		if r.node == n {
-			return true
-		}
-	}
-	return false
 }
