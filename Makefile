@@ -311,9 +311,10 @@ lane/%:
 		echo "$$target $$result in $${SECONDS}s"; \
 	done; exit $$status
 
+# The releases are built one at a time, because concurrent go commands would each compile the dependencies that they share.
 test-integration: setup $(TESTTIER) ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, arm64, long and race tests; installs their tools
 	@$(call compile,invariants,./...)
-	@$(MAKE) $(QUEUE) test-binary $(RELEASES)
+	@$(MAKE) --no-print-directory test-binary $(RELEASES)
 	@status=0; $(MAKE) --no-print-directory lane/rehearsal || status=1; \
 	$(MAKE) --no-print-directory --keep-going --jobs $(words $(LANES)) $(LANES) || status=1; exit $$status
 	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone minio; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
