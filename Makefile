@@ -17,7 +17,7 @@ MINIO := 2025.01.20.14.49.07
 KUBERNETES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd
 ACTIONLINT := 1.7.12
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 # The toolchain of releases, which the go command downloads. Other targets use the installed one.
 RELEASE_GO := go1.27.5
