@@ -22,7 +22,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 # The toolchain of releases, which the go command downloads. Other targets use the installed one.
 RELEASE_GO := go1.27.5
 # The latest release.
-RELEASED := 6b456646
+RELEASED := 0e2d8045
 # Earlier releases, which only write or reject the data directories in tests. They share no cluster with this version.
 BEFORE_HOLD := 24046384
 BEFORE_JOBS := bbbf4ce2
