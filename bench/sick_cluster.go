@@ -62,7 +62,8 @@ func (c *workingTrio) start(ctx context.Context) error {
 		spec.Addr = c.network.Addr(i+1) + ":9595"
 		spec.Wrapper = c.network.Command(i + 1)
 		spec.Dial = peers.Dial
-		return spec.WithArgs("--insecure", "--self-alerts=false", "--rule-files", rulesFile, "--scrape-config", jobsFile, "--alertmanagers", "http://"+alertmanager.String())
+		return spec.WithArgs("--insecure", "--cluster-insecure", "--self-alerts=false",
+			"--rule-files", rulesFile, "--scrape-config", jobsFile, "--alertmanagers", "http://"+alertmanager.String())
 	}
 	if err := c.trio.start(ctx); err != nil {
 		return err

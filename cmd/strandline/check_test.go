@@ -29,7 +29,7 @@ func TestCheckConfigFindsWhatServeRefuses(t *testing.T) {
 		"cluster-join: address 127.0.0.1:":          node + "cluster-listen: 127.0.0.1:1\ncluster-join: 127.0.0.1\n",
 		"cluster-join: 127.0.0.1:1 is this":         node + "cluster-listen: 127.0.0.1:1\ncluster-join: 127.0.0.1:1\n",
 		"n2 and n3 have the same address":           node + "cluster-peers: n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:2\n",
-		"other nodes cannot connect to 0.0.0.0:1":   node + "insecure: true\ncluster-peers: n1=0.0.0.0:1\n",
+		"other nodes cannot connect to 0.0.0.0:1":   node + "cluster-insecure: true\ncluster-peers: n1=0.0.0.0:1\n",
 	} {
 		file := filepath.Join(t.TempDir(), "config.yml")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

@@ -110,6 +110,7 @@ type Config struct {
 	ClusterNode, ClusterPeers, ClusterJoin, ClusterListen, ClusterAdvertise, Consistency string
 	ClusterWithout                                                                       []string
 	ClusterFounding                                                                      string
+	ClusterInsecure                                                                      bool
 	ClusterTLSCert, ClusterTLSKey, ClusterTLSCA                                          string
 	ClusterHeartbeat, ClusterCommitTimeout                                               time.Duration
 	ClusterZone                                                                          string

@@ -75,7 +75,7 @@ func serving() []Setting {
 
 func security() []Setting {
 	return []Setting{
-		{Name: "insecure", Type: "bool", Default: "false", Help: "Allow listening on non-loopback addresses without TLS and authentication.", Switch: true, set: boolean(func(c *Config) *bool { return &c.Insecure })},
+		{Name: "insecure", Type: "bool", Default: "false", Help: "Allow the HTTP port to listen on a non-loopback address without TLS and authentication.", Switch: true, set: boolean(func(c *Config) *bool { return &c.Insecure })},
 		{Name: "tls-cert", Type: "path", Help: "Certificate chain (PEM) of the HTTP server. The file is reloaded when it changes.", set: file(func(c *Config) *string { return &c.TLSCert }, true)},
 		{Name: "tls-key", Type: "path", Help: "Private key (PEM) for tls-cert.", set: file(func(c *Config) *string { return &c.TLSKey }, true)},
 		{Name: "tls-client-ca", Type: "path", Help: "CA certificates (PEM) that verify client certificates on the HTTP port. Clients can still use other credentials. Requires client-certificates.", set: file(func(c *Config) *string { return &c.TLSClientCA }, true)},
@@ -117,6 +117,7 @@ func clustering() []Setting {
 		{Name: "cluster-tls-cert", Type: "path", Help: "Certificate (PEM) for traffic between nodes, issued for this node's name. The certificate and key can be replaced without a restart.", set: file(func(c *Config) *string { return &c.ClusterTLSCert }, true)},
 		{Name: "cluster-tls-key", Type: "path", Help: "Private key (PEM) for cluster-tls-cert.", set: file(func(c *Config) *string { return &c.ClusterTLSKey }, true)},
 		{Name: "cluster-tls-ca", Type: "path", Help: "Certificate (PEM) of the CA that signed the certificates of all nodes.", set: file(func(c *Config) *string { return &c.ClusterTLSCA }, true)},
+		{Name: "cluster-insecure", Type: "bool", Default: "false", Switch: true, Help: "Allow the cluster port to listen on a non-loopback address without TLS. Anyone who can reach that port can then read and change all data, regardless of users and tokens.", set: boolean(func(c *Config) *bool { return &c.ClusterInsecure })},
 		{Name: "cluster-heartbeat", Type: "duration", Default: "500ms", Help: "Time without a heartbeat from a Raft leader after which a new leader is elected. Under load, writes are replicated in rounds of a tenth of this time.", set: duration(func(c *Config) *time.Duration { return &c.ClusterHeartbeat }, false)},
 		{Name: "cluster-commit-timeout", Type: "duration", Default: "5s", Help: "Maximum time that a write waits for a leader and a quorum.", set: duration(func(c *Config) *time.Duration { return &c.ClusterCommitTimeout }, false)},
 		{Name: "cluster-zone", Type: "string", Help: "Failure domain of this node, such as an availability zone or a rack. Replicas and metadata voters are spread across zones.", set: text(func(c *Config) *string { return &c.ClusterZone }, true)},

@@ -19,7 +19,7 @@ func perNodeSettings() map[string]string {
 		"used only for an empty directory": "restore-from restore-store-id restore-time restore-replaces restore-allow-missing",
 		"one node holds the whole cluster": "max-feature-level",
 		"local files and tiers":            "data dashboards audit-log warm-dir cold-dir warm-after cold-after backup-dir backup-schedule backup-rate backup-keep",
-		"the node's listeners":             "insecure tls-cert tls-key tls-client-ca hosts cors-origin live-origins live-client-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca",
+		"the node's listeners":             "insecure tls-cert tls-key tls-client-ca hosts cors-origin live-origins live-client-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca cluster-insecure",
 		"how files are watched":            "config.auto-reload config.auto-reload-interval",
 		"diagnostics":                      "log-level traces-url traces-ratio standby-allowed-differences",
 		"how the node connects to a service": `standby-token-file standby-tls-ca

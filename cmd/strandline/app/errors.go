@@ -21,7 +21,7 @@ func storageError(cause error) error {
 
 var (
 	// errOpenCluster means that traffic between nodes would be unencrypted and unauthenticated.
-	errOpenCluster = errors.New("a non-loopback cluster address requires cluster-tls-cert, cluster-tls-key and cluster-tls-ca (create them with `strandline cluster certs`), or --insecure on a trusted network")
+	errOpenCluster = errors.New("a non-loopback cluster address requires cluster-tls-cert, cluster-tls-key and cluster-tls-ca (create them with `strandline cluster certs`), or cluster-insecure if only the nodes can reach that port")
 	// errClusterDirectory means that a standalone server was started on a cluster node's data directory.
 	errClusterDirectory = errors.New("the directory belongs to a cluster node: set cluster-node and the node's other cluster settings; to run standalone, restore a backup of the cluster into another directory; to bootstrap a new cluster after the other nodes are permanently lost, run `strandline cluster recover` first")
 	// errAuthenticationRemoved means that a reload would make every client an admin.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/config"
 )
 
@@ -47,4 +48,24 @@ func TestEverythingInAListIsRejected(t *testing.T) {
 	t.Parallel()
 	_, err := config.Load([]byte("teams: [{name: ops, scope: [everything]}]\ntokens:\n"+token("ops", "read", "team: ops")), nil)
 	require.ErrorContains(t, err, "without brackets")
+}
+
+func TestEachPortHasItsOwnInsecureSetting(t *testing.T) {
+	t.Parallel()
+	check := func(settings string) error {
+		const node = "listen: 0.0.0.0:9595\ncluster-node: n1\ncluster-peers: n1=192.0.2.1:9701\n"
+		c, err := config.Load([]byte(node+settings), map[string]string{"data": t.TempDir()})
+		require.NoError(t, err)
+		return Check(c)
+	}
+
+	err := check("insecure: true")
+	require.ErrorIs(t, err, errOpenCluster)
+	require.NotErrorIs(t, err, server.ErrOpenListener)
+
+	err = check("cluster-insecure: true")
+	require.ErrorIs(t, err, server.ErrOpenListener)
+	require.NotErrorIs(t, err, errOpenCluster)
+
+	require.NoError(t, check("insecure: true\ncluster-insecure: true"))
 }

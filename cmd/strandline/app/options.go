@@ -136,7 +136,8 @@ func clusterOptions(c *config.Config, network rpc.Network, watch *certificateWat
 	switch {
 	case c.ClusterTLSCert != "":
 		o.Network, err = clusterTLS(c, o.Network, watch)
-	case !c.Insecure && !loopback(o.Listen):
+	case !c.ClusterInsecure && !loopback(o.Listen):
+		// The setting insecure does not count: a TLS proxy requires it, but does not protect the cluster port.
 		err = fmt.Errorf("cluster-listen %s: %w", o.Listen, errOpenCluster)
 	}
 	return o, err

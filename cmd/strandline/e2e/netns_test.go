@@ -63,7 +63,7 @@ func (n *netns) faults() []fault {
 // inNetns starts a trio on the hosts.
 func inNetns(t *testing.T, n *netns) *trio {
 	t.Helper()
-	c := &trio{dir: t.TempDir(), more: func(string) []string { return []string{"--insecure"} }}
+	c := &trio{dir: t.TempDir(), more: func(string) []string { return []string{"--insecure", "--cluster-insecure"} }}
 	var members []string
 	for i := range c.nodes {
 		c.addrs[i] = n.Addr(i+1) + ":9595"
