@@ -55,7 +55,9 @@ func (f *forwarder) sendBatches(leader string, proposals ...*proposal) {
 // sendBatch sends one message, and passes each proposal its result.
 func (f *forwarder) sendBatch(l *rpc.Link, proposals []*proposal, writes []wire.Write) {
 	first := proposals[0]
-	m := &rpc.Message{Kind: rpc.KindWrites, Group: wire.MetaGroup, Put: func(dst []byte) []byte { return wire.PutWrites(dst, first.stamp.life, writes) }}
+	receiver := wire.ProtocolOf(l)
+	put := func(dst []byte) []byte { return wire.PutWrites(dst, first.stamp.life, writes, receiver) }
+	m := &rpc.Message{Kind: rpc.KindWrites, Group: wire.MetaGroup, Put: put}
 	end := l.Trace(first.origin, m)
 	l.Send(m, nil, func(b []byte, err error) {
 		var results []wire.WriteResult
@@ -104,12 +106,12 @@ func (f *forwarder) deliver(p *proposal, r *wire.WriteResult) error {
 // learns of it without waiting for the others to commit, and its next attempt can still join the same round.
 func (n *Node) handleWrites(ctx context.Context, data []byte, respond func([]byte, error)) {
 	d := wire.Decode(data)
-	life, writes := d.Writes()
+	life, writes, acceptsIrregular := d.Writes()
 	if d.End() != nil || len(writes) == 0 {
 		respond(nil, rpc.ErrMessage)
 		return
 	}
-	r := &batchResponse{ctx: ctx, results: make([]wire.WriteResult, len(writes)), respond: respond}
+	r := &batchResponse{ctx: ctx, results: make([]wire.WriteResult, len(writes)), respond: respond, acceptsIrregular: acceptsIrregular}
 	proposals := make([]*proposal, len(writes))
 	accepted := true
 	for i := range writes {
@@ -158,6 +160,8 @@ type batchResponse struct {
 	results []wire.WriteResult
 	pending atomic.Int64
 	respond func([]byte, error)
+
+	acceptsIrregular bool // the sender can decode the irregular series of a result
 }
 
 func (r *batchResponse) setError(i int, err error) {
@@ -166,6 +170,10 @@ func (r *batchResponse) setError(i int, err error) {
 
 // complete sets the result of a proposed operation, and responds if it was the last one.
 func (r *batchResponse) complete(i int, index uint64, result engine.Result, err error) {
+	if !r.acceptsIrregular {
+		result.Irregular = nil
+	}
+
 	if err != nil {
 		r.setError(i, err)
 	} else {

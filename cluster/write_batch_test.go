@@ -115,7 +115,7 @@ func TestBatchWithWrongLeader(t *testing.T) {
 		n := c.nodes[leader].node
 		g := n.groups.get(0)
 		send := func(writes ...wire.Write) []wire.WriteResult {
-			b, err := n.peers.Call(t.Context(), leader, rpc.KindWrites, wire.MetaGroup, wire.PutWrites(nil, 1, writes))
+			b, err := n.peers.Call(t.Context(), leader, rpc.KindWrites, wire.MetaGroup, wire.PutWrites(nil, 1, writes, wire.Protocol{}))
 			require.NoError(t, err)
 			results, err := decodeWriteResults(b, len(writes))
 			require.NoError(t, err)

@@ -203,5 +203,10 @@ func takeResult(all *engine.Result, first, count int) engine.Result {
 		loss.Series -= first
 		own.TooOld = append(own.TooOld, loss)
 	}
+	for ; len(all.Irregular) > 0 && all.Irregular[0].Series < first+count; all.Irregular = all.Irregular[1:] {
+		irregular := all.Irregular[0]
+		irregular.Series -= first
+		own.Irregular = append(own.Irregular, irregular)
+	}
 	return own
 }

@@ -208,6 +208,7 @@ func addResult(res, more *model.AppendResult, position func(series int) int) {
 	res.Histograms += more.Histograms
 	res.Exemplars += more.Exemplars
 	res.Applied = append(res.Applied, more.Applied...)
+	res.Irregular = append(res.Irregular, more.Irregular...)
 	for _, r := range more.Rejected {
 		res.Rejected = append(res.Rejected, model.Rejection{Series: position(r.Series), Err: r.Err})
 	}

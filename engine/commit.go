@@ -30,13 +30,16 @@ type Op struct {
 	Retry bool
 }
 
-// Result is the outcome of an operation, and Refusal and Loss are that of a series in it.
+// Result is the outcome of an operation, and Refusal, Loss and Irregular are that of a series in it.
 //
 // Cluster only.
 type (
 	Result  = shard.Result
 	Refusal = shard.Refusal
 	Loss    = shard.Loss
+
+	Irregular    = shard.Irregular
+	Irregularity = shard.Irregularity
 )
 
 // Committer makes changes durable, applies them in log order, and returns when both are done.

@@ -80,7 +80,7 @@ func (h *head) chooseLocked(c Dedup) {
 	h.mu.changes.set(model.TimeRange{MinT: math.MinInt64, MaxT: t - 1})
 	for s := range h.mu.byNo.allSeen {
 		if s.lastT < t {
-			s.hidden = true // the sample at lastT may be gone: a retry of it brings something
+			s.hideLast() // the sample at lastT may be gone: a retry of it brings something
 		}
 		if minT, _ := s.activeRange(); s.hasActive() && minT < t {
 			s.endGeneration(c.Index)

@@ -151,7 +151,7 @@ func (h *head) deleteLocked(d *Delete) {
 		for _, id := range ids {
 			s := h.mu.byNo.seen(id)
 			if s.lastT >= d.MinT && s.lastT <= d.MaxT {
-				s.hidden = true // the sample at lastT is gone: a retry of it brings something
+				s.hideLast() // the sample at lastT is gone: a retry of it brings something
 			}
 			if s.emptiedBy(d) { // a later entry drops it, so that it stops counting against limits
 				s.idle.sweeps[presentClock], h.mu.emptied = idleSweeps+1, true

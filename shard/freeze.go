@@ -128,7 +128,8 @@ func (h *head) reviveLocked(s *series, old *store) {
 		active.chunks = h.mem.compressTail(&active.tail, active.chunks, math.NaN())
 	}
 	if old.maxT > s.lastT { // the newer ones began anew: see fresh
-		s.lastT, s.hidden = old.maxT, true
+		s.lastT = old.maxT
+		s.hideLast()
 	}
 	var m merger
 	if err := newer.read(&h.mem.dec, &m); err != nil {

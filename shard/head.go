@@ -28,6 +28,8 @@ type headMem struct {
 	tails   int64  // bytes of its tails
 	entry   uint64 // the log index that is being applied
 
+	irregularity Irregularity // of the series that is being applied
+
 	blobs    blobColumns // empty between uses
 	searched struct {    // see headHistograms.find
 		chunk *byte
@@ -347,6 +349,8 @@ type Result struct {
 	Refused []Refusal
 	// TooOld lists the series that had something before the retention cut, which is not stored.
 	TooOld []Loss
+	// Irregular lists the series whose samples do not continue the stored ones. It can differ between replicas.
+	Irregular []Irregular
 	// Shards is the number of shards after the shard's last split, or 0. A proposer that knows of
 	// fewer must send the operation, or the refused series, to the new shards.
 	Shards int
@@ -470,8 +474,13 @@ func (h *head) applyWriteLocked(r *reader) Result {
 		} else if limit != HistoryLimit && s.historical {
 			h.mu.history.InUse = true
 		}
+
+		h.mem.irregularity = 0
 		if old := h.applySeriesLocked(r, s, &t, cut); old != (Tally{}) {
 			res.TooOld = append(res.TooOld, Loss{i, old})
+		}
+		if h.mem.irregularity != 0 {
+			res.Irregular = append(res.Irregular, Irregular{Series: i, How: h.mem.irregularity})
 		}
 		newest = max(newest, t)
 	}
@@ -555,6 +564,7 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 	if len(h.snapshots.all) > 0 {
 		h.saveLocked(s)
 	}
+	irregularity := s.floatIrregularity(t, v, st)
 	out := s.addFloat(&h.mem, t, v, st)
 	switch out {
 	case duplicate:
@@ -566,6 +576,7 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 	if out == duplicate {
 		return
 	}
+	h.mem.irregularity |= irregularity
 	h.mu.changes.mark(t)
 	h.markWrittenLocked(s, t)
 	if len(h.mu.tails) > 0 {
@@ -623,12 +634,17 @@ func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 
 // addHistogramLocked stores a histogram, which replaces a float with the same timestamp.
 func (h *head) addHistogramLocked(s *series, b blob) outcome {
+	irregularity := s.histogramIrregularity(b)
 	out := s.addHistogram(&h.mem, b)
 	if out == duplicate {
 		return out
 	}
+
+	h.mem.irregularity |= irregularity
 	if b.t <= s.lastT {
-		s.hidden = s.hidden || b.t == s.lastT
+		if b.t == s.lastT {
+			s.hideLast()
+		}
 		if out == stored && s.expand(&h.mem).hasFloat(&h.mem, b.t) {
 			out = overwritten
 		}

@@ -38,7 +38,7 @@ func (h *head) keepLocked(k Keep, cut int64) {
 	h.mu.changes.set(allTime)
 	for s := range h.mu.byNo.allSeen {
 		if s.lastT < k.MinT || s.lastT > k.MaxT {
-			s.hidden = true // the sample at lastT is gone: a retry of it brings something
+			s.hideLast() // the sample at lastT is gone: a retry of it brings something
 		}
 		if minT, maxT := s.activeRange(); s.hasActive() && (minT < k.MinT || maxT > k.MaxT) {
 			s.endGeneration(k.Index)

@@ -115,7 +115,7 @@ func (h *head) expiredLocked(from, to int64) {
 func (h *head) separateLocked(index uint64, t int64) {
 	for s := range h.mu.byNo.allSeen {
 		if s.lastT < t {
-			s.hidden = true // the sample at lastT may have expired, so a retry is not a duplicate
+			s.hideLast() // the sample at lastT may have expired, so a retry is not a duplicate
 		}
 		if minT, _ := s.activeRange(); s.hasActive() && minT < t {
 			s.endGeneration(index)

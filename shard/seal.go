@@ -115,7 +115,7 @@ func (h *head) sealLocked(s Seal) {
 	h.mu.seals = append(slices.Clip(h.mu.seals.without(Seal.open)), s)
 	for x := range h.mu.byNo.allSeen {
 		if s.overlaps(x.lastT, x.lastT) {
-			x.hidden = true // a replica that has restarted would store a retry, so all must
+			x.hideLast() // a replica that has restarted would store a retry, so all must
 		}
 		if x.hasActive() && s.overlaps(x.activeRange()) {
 			x.endGeneration(s.Index)

@@ -175,7 +175,7 @@ func (s *series) addToTail(h *headMem, tail *samplebuf.Tail, x samplebuf.Sample)
 	h.tails += tail.Cap() - before
 
 	s.lastT, s.lastV = x.T, x.V
-	s.hidden = x.ST != 0
+	s.last = startTag(x.ST)
 }
 
 // addOutOfOrder stores a sample at or before the newest. The usual case is a retry of
@@ -183,10 +183,10 @@ func (s *series) addToTail(h *headMem, tail *samplebuf.Tail, x samplebuf.Sample)
 // none: another replica, which has flushed what was there, has only the later one.
 func (s *series) addOutOfOrder(h *headMem, t int64, v float64, st int64) outcome {
 	if t == s.lastT {
-		if math.Float64bits(v) == math.Float64bits(s.lastV) && st == 0 && !s.hidden {
+		if math.Float64bits(v) == math.Float64bits(s.lastV) && st == 0 && s.last == 0 {
 			return duplicate
 		}
-		s.hidden = true
+		s.hideLast()
 	}
 
 	a := s.active()
@@ -383,6 +383,6 @@ func (s *series) appendParts(dst []headPart) []headPart {
 	}
 	p.to = math.MaxUint64
 	p.last = s.lastV
-	p.hasLast = !s.hidden && s.lastT == p.maxT
+	p.hasLast = s.last == 0 && s.lastT == p.maxT
 	return dst
 }

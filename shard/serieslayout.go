@@ -26,7 +26,7 @@ type series struct {
 	key     serieskeys.Ref
 	layout  seriesLayout
 	idle    idleness
-	hidden  bool     // lastV is not all there is at lastT: it has a start timestamp, or has been replaced
+	last    lastDetails
 	dropped bool     // payloads can no longer refer to it
 	watched interest // whether a watch receives its samples
 

@@ -328,6 +328,7 @@ func (o *Op) Outcome(r *Result, l *Limits, res *model.AppendResult) (again []Ite
 		res.Exemplars += c.Exemplars
 	}
 	res.Rejected = append(res.Rejected, o.Rejected...)
+	o.reportIrregular(r, res)
 	for _, x := range r.TooOld {
 		res.Samples -= x.Samples
 		res.Histograms -= x.Histograms

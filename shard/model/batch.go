@@ -123,6 +123,10 @@ type AppendResult struct {
 	Rejected []Rejection
 	// Undescribed lists the metadata that was not stored.
 	Undescribed []MetadataRejection
+	// Irregular has the canonical keys of series whose samples were stored, but do not continue the previous ones: a
+	// counter has decreased, a start timestamp has changed, or a sample is out of order. It is a hint that may be
+	// incomplete. The keys are valid as long as the batch.
+	Irregular [][]byte
 	// Applied is the position of the batch in the shards' logs. A reader that has reached it sees
 	// the batch.
 	Applied Applied

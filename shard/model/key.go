@@ -302,6 +302,17 @@ func KeyValue(key []byte, name string) []byte {
 	return nil
 }
 
+// HasCounterName reports whether the metric name of a canonical key has the suffix of a counter, or of a counter in a
+// classic histogram or summary.
+func HasCounterName(key []byte) bool {
+	name := KeyValue(key, labels.MetricName)
+	switch string(name[max(0, bytes.LastIndexByte(name, '_')):]) {
+	case "_total", "_count", "_sum", "_bucket":
+		return true
+	}
+	return false
+}
+
 func uvarintLen(n int) int {
 	w := 1
 	for v := uint64(n); v >= 0x80; v >>= 7 {

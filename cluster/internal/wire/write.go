@@ -2,7 +2,7 @@ package wire
 
 import "github.com/strandline-db/strandline/engine"
 
-// PutOutcome encodes the result of a forwarded operation.
+// PutOutcome encodes the result of a forwarded operation, without its irregular series.
 func PutOutcome(dst []byte, index uint64, r *engine.Result) []byte {
 	dst = PutUvarints(dst, index, uint64(len(r.Refused)))
 	for _, x := range r.Refused {

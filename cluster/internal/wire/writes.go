@@ -17,7 +17,7 @@ type Write struct {
 }
 
 // PutWrites encodes a request of rpc.KindWrites. life is the random ID of the sender's process.
-func PutWrites(dst []byte, life uint64, writes []Write) []byte {
+func PutWrites(dst []byte, life uint64, writes []Write, receiver Protocol) []byte {
 	size := 2 * binary.MaxVarintLen64
 	for i := range writes {
 		size += len(writes[i].Op) + 5*binary.MaxVarintLen64
@@ -28,16 +28,19 @@ func PutWrites(dst []byte, life uint64, writes []Write) []byte {
 		dst = PutBool(PutUvarints(dst, w.Group, w.Term, w.Number), w.Abbreviated)
 		dst = PutBytes(dst, w.Op)
 	}
+	if receiver.Version >= IrregularVersion {
+		dst = PutBool(dst, true)
+	}
 	return dst
 }
 
-// Writes decodes a request of rpc.KindWrites.
-func (d *Decoder) Writes() (life uint64, writes []Write) {
+// Writes decodes a request of rpc.KindWrites. Only if acceptsIrregular is set may the results have irregular series.
+func (d *Decoder) Writes() (life uint64, writes []Write, acceptsIrregular bool) {
 	life = d.Uvarint()
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		writes = append(writes, Write{Group: d.Uvarint(), Term: d.Uvarint(), Number: d.Uvarint(), Abbreviated: d.Bool(), Op: d.Bytes()})
 	}
-	return life, writes
+	return life, writes, len(d.B) > 0 && d.Bool()
 }
 
 // WriteStatus is what a leader has done with a Write.
@@ -49,6 +52,9 @@ const (
 	WriteApplied                    // it is committed and applied
 	WriteFailed                     // it may or may not be committed
 )
+
+// writeAppliedIrregular encodes WriteApplied if the result has irregular series.
+const writeAppliedIrregular = WriteFailed + 1
 
 // WriteResult is the response to one Write. Its status determines which other fields are set.
 type WriteResult struct {
@@ -69,7 +75,12 @@ func PutWriteResults(dst []byte, results []WriteResult) []byte {
 	var outcome []byte
 	for i := range results {
 		r := &results[i]
-		dst = append(dst, byte(r.Status))
+		if len(r.Result.Irregular) > 0 {
+			dst = putIrregular(append(dst, byte(writeAppliedIrregular)), r.Result.Irregular)
+		} else {
+			dst = append(dst, byte(r.Status))
+		}
+
 		switch r.Status {
 		case WriteResend:
 			dst = PutUvarints(dst, uint64(len(r.Unknown)))
@@ -96,6 +107,12 @@ func (d *Decoder) WriteResults() (results []WriteResult) {
 
 func (d *Decoder) writeResult() WriteResult {
 	r := WriteResult{Status: WriteStatus(d.Byte())}
+	var irregular []engine.Irregular
+	if r.Status == writeAppliedIrregular {
+		r.Status = WriteApplied
+		irregular = d.irregular()
+	}
+
 	switch r.Status {
 	case WriteResend:
 		for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
@@ -104,6 +121,7 @@ func (d *Decoder) writeResult() WriteResult {
 	case WriteApplied:
 		outcome := Decode(d.Bytes())
 		r.Index, r.Result = outcome.Outcome()
+		r.Result.Irregular = irregular
 		if outcome.End() != nil {
 			d.Fail()
 		}
@@ -114,4 +132,28 @@ func (d *Decoder) writeResult() WriteResult {
 		d.Fail()
 	}
 	return r
+}
+
+// irregularityBits is the size of a engine.Irregularity in an encoded list.
+const irregularityBits = 2
+
+// putIrregular encodes a list in ascending order of its series. Every gauge that falls is in it, so most entries take one byte.
+func putIrregular(dst []byte, list []engine.Irregular) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(list)))
+	previous := 0
+	for _, x := range list {
+		dst = binary.AppendUvarint(dst, uint64(x.Series-previous)<<irregularityBits|uint64(x.How))
+		previous = x.Series
+	}
+	return dst
+}
+
+func (d *Decoder) irregular() (list []engine.Irregular) {
+	series := 0
+	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+		entry := d.Count()
+		series += entry >> irregularityBits
+		list = append(list, engine.Irregular{Series: series, How: engine.Irregularity(entry & (1<<irregularityBits - 1))})
+	}
+	return list
 }

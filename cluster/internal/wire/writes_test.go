@@ -11,34 +11,42 @@ import (
 func TestWritesFormat(t *testing.T) {
 	writes := []Write{{Group: 1, Term: 2, Number: 3, Abbreviated: true, Op: []byte("op")}, {Group: 4, Op: []byte("x")}}
 	encoded := []byte("\x09\x02" + "\x01\x02\x03\x01\x02op" + "\x04\x00\x00\x00\x01x")
-	require.Equal(t, encoded, PutWrites(nil, 9, writes))
-	life, got := Decode(encoded).Writes()
+	require.Equal(t, encoded, PutWrites(nil, 9, writes, Protocol{Version: 3}))
+	life, got, acceptsIrregular := Decode(encoded).Writes()
 	require.EqualValues(t, 9, life)
 	require.Equal(t, writes, got)
+	require.False(t, acceptsIrregular)
+
+	encoded = append(encoded, 1)
+	require.Equal(t, encoded, PutWrites(nil, 9, writes, Protocol{Version: 4}))
+	_, _, acceptsIrregular = Decode(encoded).Writes()
+	require.True(t, acceptsIrregular)
 
 	results := []WriteResult{
 		{Status: WriteResend, Unknown: []int{0, 5}},
 		{Status: WriteApplied, Index: 7, Result: engine.Result{Refused: []engine.Refusal{{Series: 3, Gone: true}}, Shards: 8}},
 		{Status: WriteFailed, ErrorCode: 2, ErrorText: "no"},
+		{Status: WriteApplied, Index: 8, Result: engine.Result{Irregular: []engine.Irregular{{Series: 1, How: 1}, {Series: 4, How: 3}}}},
 	}
-	encoded = []byte("\x03" + "\x00\x02\x00\x05" + "\x01\x06\x07\x01\x03\x01\x00\x08" + "\x02\x02\x02no")
+	encoded = []byte("\x04" + "\x00\x02\x00\x05" + "\x01\x06\x07\x01\x03\x01\x00\x08" + "\x02\x02\x02no" + "\x03\x02\x05\x0f\x03\x08\x00\x00")
 	require.Equal(t, encoded, PutWriteResults(nil, results))
 	require.Equal(t, results, Decode(encoded).WriteResults())
 }
 
 func FuzzWrites(f *testing.F) {
-	f.Add(PutWrites(nil, 9, []Write{{Group: 1, Term: 2, Number: 3, Abbreviated: true, Op: []byte("op")}}))
+	f.Add(PutWrites(nil, 9, []Write{{Group: 1, Term: 2, Number: 3, Abbreviated: true, Op: []byte("op")}}, Protocol{Version: ProtocolVersion}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := Decode(b)
-		life, writes := d.Writes()
+		life, writes, _ := d.Writes()
 		if d.End() == nil {
-			_, again := Decode(PutWrites(nil, life, writes)).Writes()
+			_, again, _ := Decode(PutWrites(nil, life, writes, Protocol{})).Writes()
 			require.Equal(t, writes, again)
 		}
 	})
 }
 
 func FuzzWriteResults(f *testing.F) {
+	f.Add([]byte("\x01\x03\x02\x05\x0f\x03\x08\x00\x00"))
 	f.Add(PutWriteResults(nil, []WriteResult{{Unknown: []int{1}}, {Status: WriteApplied, Index: 7}, {Status: WriteFailed, ErrorText: "no"}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := Decode(b)
