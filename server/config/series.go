@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -64,3 +65,15 @@ func minFreeBytes(c *Config, s string) error {
 func (c *Config) AdaptsMinFreeBytes() bool {
 	return c.values["min-free-bytes"] == "auto" && c.MinFreeBytes == maxAutoMinFreeBytes
 }
+
+// maxFuture reads the setting max-future.
+func maxFuture(c *Config, s string) error {
+	if s == "auto" {
+		c.MaxFuture = 0
+		return nil
+	}
+	return duration(func(c *Config) *time.Duration { return &c.MaxFuture }, true)(c, s)
+}
+
+// HasMaxFuture reports whether MaxFuture replaces the default limit for live samples.
+func (c *Config) HasMaxFuture() bool { return c.values["max-future"] != "auto" || c.MaxFuture != 0 }

@@ -52,6 +52,23 @@ func importModeOf(rc *fasthttp.RequestCtx) importMode {
 	return limitedImport
 }
 
+// source specifies whether the samples of a request have just been measured by its sender.
+type source int
+
+const (
+	notLive   source = iota // imports, scrapes, and samples that another server has already checked
+	liveHTTP                // a sender that can retry a request
+	liveQueue               // messages from a queue
+)
+
+func sourceOf(rc *fasthttp.RequestCtx) source {
+	isForwarded := len(rc.Request.Header.Peek(HeaderForwardedBy)) > 0
+	if isForwarded || importModeOf(rc) != notImported {
+		return notLive
+	}
+	return liveHTTP
+}
+
 // clientOfContext returns the caller of an exported method, such as Handler.Append.
 func clientOfContext(ctx context.Context) client {
 	c := client{scope: scope.Of(ctx), quota: quota.SeriesQuotaOf(ctx)}

@@ -85,6 +85,11 @@ type Handler struct {
 
 	teamLabelReserved atomic.Bool
 
+	clockEvidence clockEvidence
+	shared        *sharedTable
+	sharedReport  atomic.Pointer[sharedReport]
+	storedSamples atomic.Pointer[model.Reader] // nil until RejectSharedSeries
+
 	downsampled atomic.Pointer[downsampledData] // nil until ReportEstimates
 	overlaps    atomic.Pointer[overlapDetector] // nil until DetectOverlaps
 }
@@ -122,6 +127,7 @@ func New(a Appender, o *Options) (*Handler, error) {
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
 	h.overwrites = newOverwrites(h.o.Logger, h.metrics.overwritten)
 	h.senders = newSenders(h.o.Logger)
+	h.shared = newSharedTable()
 	h.admission = newAdmission(&h.o, h.metrics.inFlight)
 	h.failures = rejectlog.New(h.o.Logger)
 	h.decoders.New = func() *decoder { return &decoder{seen: map[metaRef]struct{}{}} }

@@ -45,6 +45,7 @@ func (h *Handler) WriteMessages(ctx context.Context, write func(*MessageWriter) 
 	}
 	defer leave()
 	w := &MessageWriter{store: h.newRequest(ctx, nil), pending: h.decoders.Get()}
+	w.store.source = liveQueue
 	defer h.release(w.pending)
 	// A merged batch is small. If it competed for memory with the message that fills it, a retry could never succeed.
 	w.store.budget.pool = semaphore.NewWeighted(math.MaxInt64)

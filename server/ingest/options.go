@@ -36,6 +36,8 @@ type Options struct {
 	// temporality. By default, it gets plain times, so queries must infer which samples are deltas. Set it
 	// together with ReadTemporality in the options of the engine.
 	RecordTemporality bool
+	// AcceptFuture passes live samples to the Appender even if they are more than ten minutes ahead of Clock.
+	AcceptFuture bool
 	// DropConfirmer is optional.
 	DropConfirmer DropConfirmer
 	// ForwardChecker is optional.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -79,7 +78,7 @@ func (r *Request) skipOverlap(ctx context.Context, w *stagedBatch) error {
 	}
 	var reserved int64
 	cols := model.Columns{Context: ctx}
-	return d.eachStored(ctx, written, func(stored model.Series, s *writtenSeries) error {
+	return eachStored(ctx, d.reader, written, d.timeRange(written), func(stored model.Series, s *writtenSeries) error {
 		cols.Reset()
 		if err := stored.Read(&cols); err != nil {
 			return err
@@ -141,37 +140,15 @@ func appendHistogramTimes(times []int64, histograms []model.HistogramSample) []i
 	return times
 }
 
-// eachStored visits the written series that the storage has at about the same time.
-func (d *overlapDetector) eachStored(ctx context.Context, written map[string]*writtenSeries, visit func(model.Series, *writtenSeries) error) error {
-	matchers, err := MatchersFor(slices.Collect(maps.Keys(written)))
-	if err != nil {
-		return err
-	}
+// timeRange returns the period in which the storage may have samples that overlap with the written ones.
+func (d *overlapDetector) timeRange(written map[string]*writtenSeries) model.TimeRange {
 	const limit = math.MaxInt64 / 4 // beyond all samples
-	req := &model.SelectRequest{MinT: limit, MaxT: -limit, Matchers: matchers}
+	r := model.TimeRange{MinT: limit, MaxT: -limit}
 	for _, s := range written {
-		req.MinT = min(req.MinT, max(s.times[0], -limit)-d.margin)
-		req.MaxT = max(req.MaxT, min(s.times[len(s.times)-1], limit)+d.margin)
+		r.MinT = min(r.MinT, max(s.times[0], -limit)-d.margin)
+		r.MaxT = max(r.MaxT, min(s.times[len(s.times)-1], limit)+d.margin)
 	}
-	streams, err := model.SelectStored(ctx, d.reader, []*model.SelectRequest{req})
-	if err != nil {
-		return err
-	}
-	defer model.CloseStreams(streams)
-	var key []byte
-	return streams[0].EachPiece(ctx, req, func(list []model.Series) error {
-		for _, stored := range list {
-			key = model.AppendKey(key[:0], stored.Labels())
-			s := written[string(key)]
-			if s == nil {
-				continue
-			}
-			if err := visit(stored, s); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return r
 }
 
 // remove shortens an entry of a batch to the samples that are not covered. A downsampled half hour cannot be divided,

@@ -37,7 +37,7 @@ func newRefusals(log *slog.Logger, count *prometheus.CounterVec) *refusals {
 		err  error
 	}{
 		{"out_of_scope", relabeler.ErrOutOfScope}, {"bad_labels", model.ErrBadLabels}, {"bad_sample", model.ErrBadSample}, {"too_old", model.ErrTooOld},
-		{"too_new", model.ErrTooNew}, {"series_limit", model.ErrSeriesLimit}, {"other", nil},
+		{"too_new", model.ErrTooNew}, {"series_limit", model.ErrSeriesLimit}, {"shared_series", errSharedSeries}, {"other", nil},
 	} {
 		r.reasons = append(r.reasons, &refusalReason{err: x.err, count: count.WithLabelValues(x.name), told: rate.Sometimes{Interval: tellEvery}})
 	}

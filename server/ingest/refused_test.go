@@ -32,6 +32,7 @@ func TestRefusedAreNamed(t *testing.T) {
 		strandline_ingest_refused_series_total{reason="other"} 0
 		strandline_ingest_refused_series_total{reason="out_of_scope"} 0
 		strandline_ingest_refused_series_total{reason="series_limit"} 3
+		strandline_ingest_refused_series_total{reason="shared_series"} 0
 		strandline_ingest_refused_series_total{reason="too_new"} 0
 		strandline_ingest_refused_series_total{reason="too_old"} 6
 	`), "strandline_ingest_refused_series_total"))

@@ -29,6 +29,9 @@ type Request struct {
 	budget   budget
 	client   client
 	appender Appender
+	source   source
+	// assignedTimestamp is the timestamp of the samples of a text that have none.
+	assignedTimestamp int64
 	// messages, if not nil, receives the batches and stores them later.
 	messages *MessageWriter
 	// copyTo, if not nil, receives the batches unchanged; see Handler.HandleCopy.
@@ -90,6 +93,7 @@ func (h *Handler) serveAdmitted(rc *fasthttp.RequestCtx, isText bool, handle fun
 	defer leave()
 	r := h.newRequest(ctx, rc.PostBody())
 	r.client = clientOfRequest(rc)
+	r.source = sourceOf(rc)
 	r.setPolicy(extra)
 	defer func() {
 		r.release()

@@ -27,18 +27,18 @@ const (
 
 // writeLineProtocol serves the write paths of InfluxDB.
 func (h *Handler) writeLineProtocol(ctx *fasthttp.RequestCtx) {
-	h.writeText(ctx, h.store)
+	h.writeText(ctx, false)
 	ctx.Response.Header.Set(HeaderInfluxNaming, h.o.Influx.header())
 }
 
 // importText serves the import paths.
 func (h *Handler) importText(ctx *fasthttp.RequestCtx) {
-	h.writeText(ctx, h.o.ImportAppender)
+	h.writeText(ctx, true)
 }
 
 // writeText responds with 2xx if everything is stored, 400 if something can never be stored, and 503 if the sender
 // should retry.
-func (h *Handler) writeText(ctx *fasthttp.RequestCtx, to Appender) {
+func (h *Handler) writeText(ctx *fasthttp.RequestCtx, isImport bool) {
 	if !ctx.IsPost() && !ctx.IsPut() {
 		ctx.Response.Header.Set("Allow", "POST, PUT")
 		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "send samples with POST")
@@ -48,7 +48,10 @@ func (h *Handler) writeText(ctx *fasthttp.RequestCtx, to Appender) {
 	if err == nil {
 		h.databases.add(scope.Of(ctx).String(), params.DB)
 		err = h.serve(ctx, true, func(r *Request) error {
-			r.appender = to
+			if isImport {
+				r.appender = h.o.ImportAppender
+				r.source = notLive
+			}
 			return r.storeText(ctx.PostBody(), params)
 		})
 	}
@@ -169,6 +172,7 @@ func (r *Request) validateLines(body []byte, o TextOptions) error {
 
 // storeParsed stores the samples that parse adds to a batch, within the limits of the request.
 func (r *Request) storeParsed(p *textParams, parse func(*textBatch) error) error {
+	r.assignedTimestamp = p.DefaultTimestamp
 	out := newTextBatch(r.store)
 	out.budget, out.extra, out.reject = &r.budget, p.extraLabels(r.h.o.Influx, p.overrides), r.Reject
 	if len(p.overrides) > 0 || p.Format == LineProtocol {

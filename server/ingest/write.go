@@ -70,7 +70,13 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 	}
 	r.replaced += h.replacedEstimates(ctx, w.Batch)
 
-	// 8. The client's series quota, and the storage (client.go).
+	// 8. Live samples from a clock that is ahead (future.go), or from a second sender of their series (sharedseries.go).
+	if err := r.rejectFuture(w); err != nil {
+		return res, err
+	}
+	r.rejectOtherSenders(ctx, w)
+
+	// 9. The client's series quota, and the storage (client.go).
 	if !w.leftNothing {
 		res, err = r.client.append(ctx, r.appender, h.storable(w.Batch))
 		if err != nil {
@@ -80,8 +86,9 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 	if err := h.checkGate(); err != nil { // The server can have become a standby since the request began.
 		return model.AppendResult{}, err
 	}
+	r.inspectIrregular(ctx, w.Batch, res.Irregular)
 
-	// 9. Metrics, the log and the response headers.
+	// 10. Metrics, the log and the response headers.
 	res = w.complete(res)
 	r.count(&res, relabeled.Dropped)
 	r.countRejectedExemplars(b, &res, relabeled.Dropped)
@@ -104,6 +111,7 @@ func (h *Handler) storable(b *model.Batch) *model.Batch {
 type stagedBatch struct {
 	*model.Batch
 	changes     []relabeler.Change // in the order of the stages
+	rejected    []model.Rejection  // by rejectSamples, which follows all changes
 	leftNothing bool
 }
 
@@ -118,6 +126,12 @@ func (w *stagedBatch) apply(c relabeler.Change) {
 
 // complete returns the result for the original batch, including what the stages have rejected.
 func (w *stagedBatch) complete(res model.AppendResult) model.AppendResult {
+	if len(w.rejected) > 0 {
+		res.Rejected = append(res.Rejected, w.rejected...)
+		slices.SortStableFunc(res.Rejected, func(x, y model.Rejection) int { return cmp.Compare(x.Series, y.Series) })
+		res.Rejected = slices.CompactFunc(res.Rejected, func(x, y model.Rejection) bool { return x.Series == y.Series })
+	}
+
 	for _, c := range slices.Backward(w.changes) {
 		res = c.Complete(res)
 	}

@@ -87,12 +87,12 @@ func TestMergedResourcesAreReported(t *testing.T) {
 				}
 			}
 			require.Equal(t, exports*c.sum, totals(t, s)["g"], name)
-			text, _ := h.MergedSeries()
+			text, _ := in.SharedSeries()
 			require.Contains(t, text, c.advice, name)
 			require.Equal(t, c.advice == "", text == "", "%s: %s", name, text)
 
-			time.Sleep(mergeReportLife)
-			text, _ = h.MergedSeries()
+			time.Sleep(6 * time.Minute)
+			text, _ = in.SharedSeries()
 			require.Empty(t, text, name)
 		})
 	}

@@ -31,7 +31,7 @@ func (a *appender) merge(key []byte, s *sample) error {
 	if p.delta != 0 {
 		a.hasDeltas = true
 		p.origin += maphash.Bytes(a.seed, key) // Relabeling can remove what distinguishes it from a retry.
-	} else if !p.checked && !p.stale { // A stale marker need not have the start time of its series.
+	} else if p.start == 0 && !p.checked && !p.stale { // A stale marker need not have the start time of its series.
 		a.queueSenderCheck(id, s.point)
 	}
 	old, seen := a.samples.find(id)

@@ -224,12 +224,11 @@ func TestAlternatingSendersAreReported(t *testing.T) {
 		bodies [3]string
 		warns  bool // in the last response
 	}{
-		"two resources":    {[3]string{request(counter(1, 0)), fromOtherResource(counter(1, 1)), request(counter(1, 2))}, true},
-		"forked processes": {[3]string{request(counter(1, 0)), request(counter(2, 1)), request(counter(1, 2))}, true},
-		"one process":      {[3]string{request(counter(1, 0)), request(counter(1, 1)), request(counter(1, 2))}, false},
-		"restart":          {[3]string{request(counter(1, 0)), fromOtherResource(counter(2, 1)), fromOtherResource(counter(2, 2))}, false},
-		"stale marker":     {[3]string{request(counter(1, 0)), request(strings.Replace(counter(0, 1), `"asInt":"1"`, `"flags":1`, 1)), request(counter(1, 2))}, false},
-		"deltas":           {[3]string{request(delta(0)), fromOtherResource(delta(1)), request(delta(2))}, false},
+		"two resources": {[3]string{request(counter(0, 0)), fromOtherResource(counter(0, 1)), request(counter(0, 2))}, true},
+		"one process":   {[3]string{request(counter(0, 0)), request(counter(0, 1)), request(counter(0, 2))}, false},
+		"restart":       {[3]string{request(counter(0, 0)), fromOtherResource(counter(0, 1)), fromOtherResource(counter(0, 2))}, false},
+		"stale marker":  {[3]string{request(counter(1, 0)), request(strings.Replace(counter(0, 1), `"asInt":"1"`, `"flags":1`, 1)), request(counter(1, 2))}, false},
+		"deltas":        {[3]string{request(delta(0)), fromOtherResource(delta(1)), request(delta(2))}, false},
 	} {
 		in, s := newIngest(t, nil)
 		h := New(in, nil)

@@ -25,7 +25,6 @@ type Handler struct {
 	seed       maphash.Seed
 	schema     *jsonMessage
 	config     atomic.Pointer[configuration]
-	merged     atomic.Pointer[mergeReport] // the latest one
 	workspaces budget.Pool[workspace]
 }
 
@@ -50,7 +49,6 @@ func (h *Handler) Configure(c config.OTLPConfig) {
 // identify returns true. identify is called concurrently, once per request. If it fails, the sender must retry.
 func (h *Handler) ConfigureWithIdentity(c config.OTLPConfig, identify func(context.Context) (bool, error)) {
 	h.config.Store(&configuration{plain: newSettings(c, false), identifying: newSettings(c, true), identify: identify})
-	h.merged.Store(nil)
 }
 
 // serveExport handles an export request. The status is 200 if any data point was stored,

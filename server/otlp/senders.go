@@ -3,51 +3,19 @@ package otlp
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/strandline-db/strandline/server/ingest"
 )
 
-// This file detects series that several resources, processes or libraries share, and names the remedy.
+// This file detects series that several resources or libraries share, where only the request can show that: within one
+// millisecond, or in points without a start timestamp. Package ingest detects the other cases from the stored samples.
 
 const (
 	senderAdvice = "give each sender its own service.instance.id or host.name, and keep the attributes that distinguish " +
 		"the points in otlp-resource-attributes and write-relabel-configs"
 	scopeAdvice    = "set `otlp: {promote_scope_metadata: true}` in the configuration file"
 	identityAdvice = "set `otlp-identify-resources: true` to make %.100q a label, which starts new series"
-
-	// mergeReportLife is how long merged series are reported after the last request that showed them.
-	mergeReportLife = 15 * time.Minute
 )
-
-// mergeReport describes a series that several senders share. It is immutable.
-type mergeReport struct {
-	text        string
-	since, last time.Time
-}
-
-// MergedSeries describes a series that several resources or senders have recently written to, with the remedy. It
-// also returns since when there have been such series. The text is empty if there are none.
-func (h *Handler) MergedSeries() (text string, since time.Time) {
-	r := h.merged.Load()
-	if r == nil || time.Since(r.last) >= mergeReportLife {
-		return "", time.Time{}
-	}
-	return r.text, r.since
-}
-
-// noteMerged records the finding of a request, unless it is empty.
-func (h *Handler) noteMerged(text string) {
-	if text == "" {
-		return
-	}
-	now := time.Now()
-	report := &mergeReport{text: text, since: now, last: now}
-	if previous, since := h.MergedSeries(); previous != "" {
-		report.since = since
-	}
-	h.merged.Store(report)
-}
 
 // queueSenderCheck passes a point to checkSenders. One of its series is enough, because they have the same attributes.
 func (a *appender) queueSenderCheck(id ingest.SampleID, point int32) {

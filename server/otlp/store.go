@@ -98,7 +98,9 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 		return result{}, err
 	}
 	res := w.result(r)
-	h.noteMerged(w.appender.merged)
+	if w.appender.merged != "" {
+		r.ReportSharedSeries(w.appender.merged)
+	}
 	if unknown != "" && res.reason == nil {
 		res.reason = fmt.Errorf("the unknown field %.100q was ignored; expected an OTLP metrics request, with labels in \"attributes\"", unknown)
 	}

@@ -126,7 +126,7 @@ func Routes() ([]api.Route, error) {
 func (f *frontend) mountWrites(env *environment, db *engine.Starting) error {
 	err := f.StartIngest(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), SpareMemory: spareMemory{env.pool, env.memory().bodies},
-		ForwardChecker: &f.loops, Gate: &f.gate,
+		ForwardChecker: &f.loops, Gate: &f.gate, AcceptFuture: env.cfg.HasMaxFuture(),
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {

@@ -2,12 +2,14 @@ package app
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/server/ingest"
 )
 
 // nodeFeature passes the settings to the storage and the cluster, and reports their conditions.
@@ -45,7 +47,7 @@ func (f *nodeFeature) Problems() []condition.Problem {
 		condition.SenderRejected.From(rejected),
 		condition.SamplesRefused.From(partlyRejected),
 		condition.SenderThrottled.From(throttled),
-		f.front.otlpProblems(),
+		sharedSeriesProblems(f.front.Ingest),
 		settingProblems(f.store),
 	)
 }
@@ -62,4 +64,15 @@ func (f *nodeFeature) reload(s *services, c *settings) {
 	if err := f.store.db.SetRetention(context.Background(), admin.RetentionSettings(c.RetentionSettings())); err != nil {
 		f.env.log.Error("failed to apply retention-rules; the previous rules stay in effect", "err", err)
 	}
+}
+
+// sharedSeriesProblems reports the series with several senders that this node has detected.
+func sharedSeriesProblems(h *ingest.Handler) []condition.Problem {
+	example, since := h.SharedSeries()
+	if example == "" {
+		return nil
+	}
+
+	text := fmt.Sprintf("Several senders share series, so sums and rates are wrong. For example, %s.", example)
+	return []condition.Problem{condition.SeriesShared.Problem(text, since)}
 }

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
@@ -47,14 +46,4 @@ func (f *frontend) configureOTLP(c *config.Config) {
 		identify = func(context.Context) (bool, error) { return setting, nil }
 	}
 	f.otlp.ConfigureWithIdentity(c.OTLPTranslation(), identify)
-}
-
-// otlpProblems reports the merged series that this node has detected.
-func (f *frontend) otlpProblems() []condition.Problem {
-	example, since := f.otlp.MergedSeries()
-	if example == "" {
-		return nil
-	}
-	text := fmt.Sprintf("OpenTelemetry series are merged, so their sums and rates are wrong: %s.", example)
-	return []condition.Problem{condition.OTLPSeriesMerged.Problem(text, since)}
 }

@@ -329,14 +329,6 @@ groups:
     annotations:
       summary: "Most requests from {{ or $labels.node $labels.instance }} to the OpenID Connect provider {{ $labels.issuer }} are failing (endpoint: {{ $labels.endpoint }})."
       description: "Users may be unable to sign in, and JWTs with a new key are rejected. The server log has the cause. Check the provider, the network, its CA certificate and the client secret."
-  - alert: StrandlineOTLPSeriesMerged
-    expr: >-
-      max without (condition, instance, node) (strandline_condition_active{condition="StrandlineOTLPSeriesMerged"} == 1)
-    for: 30m
-    labels: {severity: warning}
-    annotations:
-      summary: "Different OpenTelemetry senders write to the same series, so sums and rates are wrong."
-      description: "The notifications in the web UI show an example. Give each sender its own service.instance.id, or see `strandline manual opentelemetry`."
   - alert: StrandlineObjectCleanupFails
     expr: >-
       strandline_object_store_gc_failing == 1
@@ -504,6 +496,14 @@ groups:
     annotations:
       summary: "The writes of {{ or $labels.address \"several addresses\" }} with {{ with $labels.credential }}the credential {{ . }}{{ else }}no known credential{{ end }} keep exceeding a quota, so their samples are late."
       description: "The limit label of strandline_quota_refused_total shows which quota. Raise it or send less. Senders buffer the samples and retry for a limited time."
+  - alert: StrandlineSeriesShared
+    expr: >-
+      max without (condition, instance, node) (strandline_condition_active{condition="StrandlineSeriesShared"} == 1)
+    for: 10m
+    labels: {severity: critical}
+    annotations:
+      summary: "Several senders write to the same series, so samples are lost, and sums and rates are wrong."
+      description: "The notifications in the web UI show an example. Give each Prometheus or agent its own external labels, and each OpenTelemetry process its own service.instance.id. See `strandline manual ingestion`."
   - alert: StrandlineSettingsNotRead
     expr: >-
       strandline_config_last_reload_successful == 0

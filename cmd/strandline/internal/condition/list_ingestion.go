@@ -102,14 +102,14 @@ var (
 		remedy:      "The notifications in the web UI show the cause. Give each installation its own kafka-group. See `strandline manual ingestion`.",
 	})
 
-	OTLPSeriesMerged = declare(Condition{
-		name:        "StrandlineOTLPSeriesMerged",
-		severity:    warning,
-		wait:        30 * time.Minute,
+	SeriesShared = declare(Condition{
+		name:        "StrandlineSeriesShared",
+		severity:    critical,
+		wait:        10 * time.Minute,
 		scope:       perCluster,
 		primaryOnly: true,
-		summary:     "Different OpenTelemetry senders write to the same series, so sums and rates are wrong.",
-		remedy:      "The notifications in the web UI show an example. Give each sender its own service.instance.id, or see `strandline manual opentelemetry`.",
+		summary:     "Several senders write to the same series, so samples are lost, and sums and rates are wrong.",
+		remedy:      "The notifications in the web UI show an example. Give each Prometheus or agent its own external labels, and each OpenTelemetry process its own service.instance.id. See `strandline manual ingestion`.",
 	})
 
 	TenantHeaderIgnored = declare(Condition{

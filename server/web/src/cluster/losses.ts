@@ -20,7 +20,7 @@ const were = (n: number, one: string, many = `${one}s`): string => plural(n, `${
 
 const reasons: Labels = {
   bad_labels: 'invalid labels', bad_sample: 'invalid samples', too_old: 'timestamps too old', too_new: 'timestamps in the future', series_limit: 'series limit reached',
-  out_of_scope: 'outside the scope of the client',
+  out_of_scope: 'outside the scope of the client', shared_series: 'several senders share the series',
 }
 
 const failures: Record<string, Failure> = {

@@ -1,0 +1,108 @@
+package ingest
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/server/internal/interleaving"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Samples from a clock that is ahead would later be interleaved with the sender's correct ones, which looks like a counter
+// reset at each step. They are rejected. If the server's clock is the wrong one, however, every sender would discard
+// its samples. The rejection is therefore permanent only while other samples confirm the server's clock.
+
+// These durations are in milliseconds.
+const (
+	// maxLead is how far a live sample can be ahead of the server's clock, as in Prometheus.
+	maxLead = 10 * 60_000
+	// clockTolerance is the maximum distance between the server's clock and a sample that confirms it.
+	clockTolerance = 2 * 60_000
+)
+
+// clockEvidence records whether senders agree with the server's clock. It is safe for concurrent use.
+type clockEvidence struct {
+	// confirmedAt is the server's time at the last batch that agreed with it, and doubtedAt that at the last batch that was
+	// ahead by less than maxLead. They are in Unix milliseconds, or 0.
+	confirmedAt, doubtedAt atomic.Int64
+}
+
+// record counts the vote of a batch.
+func (e *clockEvidence) record(now int64, leads sampleLeads) {
+	// The confirmation was for another clock if this one has been set back since.
+	if at := e.confirmedAt.Load(); at > now+clockTolerance {
+		e.confirmedAt.CompareAndSwap(at, 0)
+	}
+
+	switch {
+	case leads.ahead > leads.current:
+		e.doubtedAt.Store(now)
+	case leads.current > 0:
+		e.confirmedAt.Store(now)
+	}
+}
+
+// isConfirmed reports whether the clock is known to be correct. A backlog also agrees with a clock that is behind, at the
+// moment when it passes that time. It then arrives at the times within maxLead, which therefore cancel a confirmation.
+func (e *clockEvidence) isConfirmed(now int64) bool {
+	return e.confirmedAt.Load() != 0 && now-e.doubtedAt.Load() > maxLead
+}
+
+// sampleLeads counts the samples of a batch by their distance from the server's clock.
+type sampleLeads struct {
+	current  int // within clockTolerance
+	ahead    int // within maxLead
+	tooFar   int
+	farthest int64 // the latest timestamp, if tooFar is not 0
+}
+
+// leadsOf classifies the samples of a batch. The timestamp assigned is that of samples that were sent without one, which
+// cannot confirm the clock.
+func leadsOf(b *model.Batch, now, assigned int64) (leads sampleLeads) {
+	count := func(t int64) {
+		switch {
+		case t > now+maxLead:
+			leads.tooFar++
+			leads.farthest = max(leads.farthest, t)
+		case t > now+clockTolerance:
+			leads.ahead++
+		case t >= now-clockTolerance && t != assigned:
+			leads.current++
+		}
+	}
+	for _, t := range b.T {
+		count(t)
+	}
+	for i := range b.Hist {
+		count(b.Hist[i].T)
+	}
+	return leads
+}
+
+// rejectFuture rejects the live samples that are more than maxLead ahead, or fails if the sender should retry them.
+func (r *Request) rejectFuture(w *stagedBatch) error {
+	h := r.h
+	if r.source == notLive || h.o.AcceptFuture {
+		return nil
+	}
+
+	now := h.o.Clock.Now().UnixMilli()
+	leads := leadsOf(w.Batch, now, r.assignedTimestamp)
+	h.clockEvidence.record(now, leads)
+	if leads.tooFar == 0 {
+		return nil
+	}
+
+	lead := fmt.Sprintf("%s is more than %v after the server's time, %s", model.Moment(leads.farthest), maxLead*time.Millisecond, model.Moment(now))
+	switch {
+	case h.clockEvidence.isConfirmed(now):
+		reason := fmt.Errorf("%w: %s; correct the sender's clock, or set max-future", model.ErrTooNew, lead)
+		w.rejectSamples(reason, func(_ int, x interleaving.Sample) bool { return x.T > now+maxLead })
+	case r.source == liveQueue: // A retry would block the messages of all other producers, so they are stored.
+	default:
+		return fmt.Errorf("%w: %s, which no sender has confirmed; correct the clock of the server or the sender, or set max-future",
+			model.ErrUnavailable, lead)
+	}
+	return nil
+}
