@@ -17,6 +17,7 @@ type Problems struct {
 	KubernetesAPI     []api.Notification
 	KubernetesIgnored []api.Notification // an optional kind of object cannot be read
 	KubernetesInvalid []api.Notification
+	StateMetrics      []api.Notification // kube-state-metrics is not scraped, because its namespace is not trusted
 	KafkaUnreachable  []api.Notification
 	KafkaDelayed      []api.Notification
 	KafkaSkipped      []api.Notification
@@ -36,6 +37,7 @@ func (c *Collector) Problems() Problems {
 		KubernetesAPI:     kubeNotifications(c.workload.failures()),
 		KubernetesIgnored: kubeNotifications(c.workload.notices()),
 		KubernetesInvalid: kubeNotifications(c.workload.invalidObjects()),
+		StateMetrics:      kubeNotifications(c.workload.untrustedStateMetrics()),
 		KafkaUnreachable:  consumer[kafka.Unreachable],
 		KafkaDelayed:      consumer[kafka.Delayed],
 		KafkaSkipped:      consumer[kafka.Skipped],
@@ -48,5 +50,5 @@ func (c *Collector) Problems() Problems {
 func (c *Collector) Notifications() []api.Notification {
 	p := c.Problems()
 	return slices.Concat(p.Discovery, p.DuplicateTargets, p.NoAlertmanager, p.KubernetesAPI, p.KubernetesIgnored, p.KubernetesInvalid,
-		p.KafkaUnreachable, p.KafkaDelayed, p.KafkaSkipped, p.KafkaRejected, p.KafkaMissing)
+		p.StateMetrics, p.KafkaUnreachable, p.KafkaDelayed, p.KafkaSkipped, p.KafkaRejected, p.KafkaMissing)
 }

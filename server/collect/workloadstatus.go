@@ -97,6 +97,23 @@ func (w *workload) invalidObjects() []kube.Problem {
 	return []kube.Problem{{Text: text, Since: invalid[0].since}}
 }
 
+// untrustedStateMetrics returns a problem if kube-state-metrics runs only in namespaces that are not trusted, and no
+// other job, such as a ServiceMonitor, scrapes it.
+func (w *workload) untrustedStateMetrics() []kube.Problem {
+	for _, o := range *w.objects.Load() {
+		if !o.IsBuiltIn() || o.jobs == nil {
+			continue
+		}
+
+		dropped := w.scraper.JobStatus(o.jobs, o.JobNames()[0]).Dropped
+		isUntrusted := dropped != nil && o.DropsUntrustedStateMetrics(dropped.Rule)
+		if isUntrusted && !w.scraper.HasTargetWithLabel(kube.StateMetricsLabel, kube.StateMetricsName) {
+			return []kube.Problem{{Text: "Kubernetes: " + o.ExplainNoTargets(0, dropped.Rule, dropped.Values), Since: o.since}}
+		}
+	}
+	return nil
+}
+
 func kubeNotifications(problems []kube.Problem) (list []api.Notification) {
 	for _, p := range problems {
 		list = append(list, api.Notification{Text: redact.Text(p.Text), Date: p.Since.UTC(), Active: true})

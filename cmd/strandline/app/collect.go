@@ -70,6 +70,7 @@ func collectorProblems(p collect.Problems) []condition.Problem {
 		condition.KubernetesAPIFails.From(p.KubernetesAPI),
 		condition.ScrapeConfigsIgnored.From(p.KubernetesIgnored),
 		condition.KubernetesObjectInvalid.From(p.KubernetesInvalid),
+		condition.StateMetricsUntrusted.From(p.StateMetrics),
 		condition.KafkaUnreachable.From(p.KafkaUnreachable),
 		condition.KafkaLag.From(p.KafkaDelayed),
 		condition.KafkaRecordsSkipped.From(p.KafkaSkipped),

@@ -31,13 +31,14 @@ func startFakeAPIServer(t *testing.T, podPort string) *fakeAPIServer {
 	f.send("ADDED", "ServiceMonitor", "classy", "scrapeClass: a")
 	responses := map[string]string{
 		"login": `{"apiVersion": "v1", "kind": "Secret", "data": {"token": "aHVudGVyMg=="}}`,
-		"pods": `{"apiVersion": "v1", "kind": "PodList", "items": [{"metadata": {"namespace": "shop", "name": "web-0"},
+		"pods": `{"apiVersion": "v1", "kind": "PodList", "items": [{"metadata": {"namespace": "shop", "name": "web-0", "labels": {"app.kubernetes.io/name": "kube-state-metrics"}},
 			"spec": {"containers": [{"name": "app", "ports": [{"name": "http", "containerPort": ` + podPort + `}]}]}, "status": {"phase": "Running", "podIP": "127.0.0.1"}}]}`,
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		systemPods := strings.HasSuffix(r.URL.Path, "/namespaces/kube-system/pods")
-		permitted := systemPods || strings.Contains(r.URL.Path, "/namespaces/shop/")
+		inShop := strings.Contains(r.URL.Path, "/namespaces/shop/") || !strings.Contains(r.URL.Path, "/namespaces/")
+		permitted := systemPods || inShop
 		switch name, query := path.Base(r.URL.Path), r.URL.Query(); {
 		case systemPods && !query.Has("watch"):
 			fmt.Fprint(w, `{"apiVersion": "v1", "kind": "PodList", "items": []}`)

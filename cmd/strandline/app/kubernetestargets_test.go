@@ -44,6 +44,23 @@ func TestTargetsOfKubernetesObjects(t *testing.T) {
 	f.await("/metrics", "strandline_scrape_duplicate_endpoints 0")
 }
 
+func TestStateMetricsInAnUntrustedNamespace(t *testing.T) {
+	exporter := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(exporter.Close)
+	cluster := startFakeAPIServer(t, strings.TrimPrefix(exporter.URL, "http://127.0.0.1:"))
+	addr, _ := runServer(t, testConfig(t, t.TempDir(), append(cluster.flags, "kubernetes-namespaces", "", "kubernetes-scrape", "kube-state-metrics")...))
+	f := &fixture{t: t, url: "http://" + addr}
+	const alert = `strandline_condition_active{condition="StrandlineStateMetricsUntrusted"} `
+
+	f.await("/api/v1/notifications", "kube-state-metrics is not scraped, because its namespace (shop) is not trusted")
+	f.await("/metrics", alert+"1")
+	_, text := f.request(http.MethodGet, "/api/v1/targets?state=active", "")
+	require.NotContains(t, text, `"scrapePool":"kubernetes/kube-state-metrics"`)
+
+	cluster.send("ADDED", "ScrapeConfig", "state", "honorLabels: true, kubernetesSDConfigs: [{role: Pod, namespaces: {names: [shop]}}]")
+	f.await("/metrics", alert+"0")
+}
+
 func TestObjectsAreConfinedToTheirNamespace(t *testing.T) {
 	f, cluster, pod := startObjectServer(t, `orders{namespace="bank"} 1`+"\n",
 		"kubernetes-enforced-namespace-label", "namespace", "kubernetes-scrape", "kube-state-metrics")

@@ -14,7 +14,7 @@ render() {
 		--set auth.existingSecret=strandline-tokens --set certificates.provider=existing,certificates.existingSecret=strandline-certs "$@"
 }
 
-for name in dashboards disruption networkpolicy nodes rbac rollout services; do
+for name in dashboards disruption networkpolicy nodes rbac rollout scrape-accounts services; do
 	{
 		echo "$header"
 		render "$@" --set existingConfigMap=strandline --show-only "templates/$name.yaml" | sed '1d; /^# Source: /d; /^$/d'

@@ -7,6 +7,7 @@ import (
 
 	commonconfig "github.com/prometheus/common/config"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/strandline-db/strandline/server/internal/redact"
@@ -18,6 +19,30 @@ const (
 	tokenFile         = serviceAccountDir + "token"
 	caFile            = serviceAccountDir + "ca.crt"
 )
+
+// The tokens for targets that are not verified, and could therefore pass a token on. Each belongs to a separate service
+// account. The paths are fixed, so that the Helm chart needs no setting that an older server would reject.
+const (
+	kubeletTokenFile = "/var/run/secrets/strandline/kubelet/token" // can only read the metrics of kubelets
+	metricsTokenFile = "/var/run/secrets/strandline/metrics/token" // can only read the URLs /metrics and /metrics/slis
+)
+
+// monitorTokenFile returns the token that a ServiceMonitor sends when it specifies the server's own. The server's token
+// is never sent, even with TLS verification, because the object chooses the CA and can change the scheme by relabeling.
+func monitorTokenFile(services *metav1.LabelSelector) string {
+	selector, err := metav1.LabelSelectorAsSelector(services)
+	if err != nil { // selectTargets reports it
+		return metricsTokenFile
+	}
+
+	// The Prometheus operator sets both labels on the Service of the kubelets.
+	for _, label := range []string{"k8s-app", "app.kubernetes.io/name"} {
+		if value, _ := selector.RequiresExactMatch(label); value == "kubelet" {
+			return kubeletTokenFile
+		}
+	}
+	return metricsTokenFile
+}
 
 // file returns the path in a field. It fails unless the path is the allowed one and the object is trusted.
 func (t *translator) file(field, path, allowed string) string {

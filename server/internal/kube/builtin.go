@@ -4,14 +4,10 @@ import (
 	"slices"
 
 	commonconfig "github.com/prometheus/common/config"
-	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/kubernetes"
 
 	"github.com/strandline-db/strandline/server/config"
 )
-
-// stateMetricsLabel selects the pods of kube-state-metrics.
-const stateMetricsLabel = "app.kubernetes.io/name=kube-state-metrics"
 
 // BuiltIn returns the jobs that kubernetes-scrape selects. Their targets have the labels that they have
 // in kube-prometheus, where the kubelets are behind a Service that the operator maintains.
@@ -23,7 +19,7 @@ func BuiltIn(c *config.Kubernetes) (objects []Object) {
 		case "apiserver":
 			t.apiServerJob(&j)
 		case "kube-state-metrics":
-			t.stateMetricsJob(&j, stateMetricsNamespaces(c))
+			t.stateMetricsJob(&j, c)
 		default:
 			t.kubeletJob(&j, c.KubeletInsecureTLS)
 		}
@@ -52,39 +48,16 @@ func (t *translator) apiServerJob(j *job) {
 }
 
 func (t *translator) kubeletJob(j *job, insecureTLS bool) {
-	tls := commonconfig.TLSConfig{CAFile: caFile}
-	if insecureTLS {
-		tls = commonconfig.TLSConfig{InsecureSkipVerify: true}
-	}
 	j.Scheme = "https"
-	j.Client = commonconfig.HTTPClientConfig{BearerTokenFile: tokenFile, TLSConfig: tls}
+	j.Client = commonconfig.HTTPClientConfig{BearerTokenFile: tokenFile, TLSConfig: commonconfig.TLSConfig{CAFile: caFile}}
+	if insecureTLS {
+		// Anyone who intercepts the connection receives the token, so it must not be the server's own.
+		j.Client = commonconfig.HTTPClientConfig{BearerTokenFile: kubeletTokenFile, TLSConfig: commonconfig.TLSConfig{InsecureSkipVerify: true}}
+	}
+
 	j.HonorLabels = true // the namespace of a series is that of its pod
 	j.Discovery = t.discover(kubernetes.RoleNode, nil, false)
 	j.Requirement = "node with an address"
 	j.Relabelings = []relabeling{copyLabel(meta+"node_name", "node"), copyLabel("__address__", "instance"), copyLabel("__metrics_path__", "metrics_path"),
 		setLabel("job", "kubelet"), setLabel("namespace", "kube-system"), setLabel("service", "kubelet"), setLabel("endpoint", "https-metrics")}
-}
-
-// stateMetricsJob sends no token, because its targets are ordinary pods.
-func (t *translator) stateMetricsJob(j *job, namespaces []string) {
-	sd := t.kubernetesConfig(kubernetes.RolePod, namespaces, false)
-	sd.Selectors = []kubernetes.SelectorConfig{{Role: kubernetes.RolePod, Label: stateMetricsLabel}}
-	j.HonorLabels = true
-	j.Discovery = discovery.Configs{sd}
-	j.Requirement = "running pod with the label " + stateMetricsLabel + " and a port named http or http-metrics"
-	j.Relabelings = []relabeling{keep(meta+"pod_container_port_name", "http|http-metrics"), keep(meta+"pod_phase", "Running"),
-		setLabel("job", "kube-state-metrics")}
-}
-
-// stateMetricsNamespaces returns the namespaces in which kube-state-metrics is discovered, or nil for all. Any pod with
-// its label can store series for any namespace, so it must be in one whose objects could do that too, or in kube-system.
-func stateMetricsNamespaces(c *config.Kubernetes) []string {
-	trusted := append([]string{"kube-system"}, c.TrustedNamespaces...)
-	switch {
-	case c.EnforcedNamespaceLabel != "":
-		return trusted
-	case len(c.Namespaces) > 0:
-		return append(trusted, c.Namespaces...)
-	}
-	return nil
 }

@@ -63,20 +63,28 @@ func TestTrustedNamespaceIsNotConfined(t *testing.T) {
 
 func TestStateMetricsJob(t *testing.T) {
 	for _, test := range []struct {
-		settings config.Kubernetes
-		want     []string
+		settings          config.Kubernetes
+		searched, scraped []string
 	}{
-		{config.Kubernetes{}, nil},
-		{config.Kubernetes{Namespaces: []string{"shop"}}, []string{"kube-system", "metrics", "shop"}},
-		{config.Kubernetes{Namespaces: []string{"shop"}, EnforcedNamespaceLabel: "namespace"}, []string{"kube-system", "metrics"}},
+		{config.Kubernetes{}, nil, []string{"kube-system", "metrics"}},
+		{config.Kubernetes{Namespaces: []string{"shop"}}, []string{"kube-system", "metrics", "shop"}, []string{"kube-system", "metrics", "shop"}},
+		{config.Kubernetes{Namespaces: []string{"shop"}, EnforcedNamespaceLabel: "namespace"}, []string{"kube-system", "metrics"}, []string{"kube-system", "metrics"}},
 	} {
 		test.settings.Scrape = []string{"kube-state-metrics"}
 		test.settings.TrustedNamespaces = []string{"metrics"}
 		job := jobsOf(t, BuiltIn(&test.settings)[0])[0]
-		require.Equal(t, test.want, job.ServiceDiscoveryConfigs[0].(*kubernetes.SDConfig).NamespaceDiscovery.Names, "namespaces with %+v", test.settings)
+		require.Equal(t, test.searched, job.ServiceDiscoveryConfigs[0].(*kubernetes.SDConfig).NamespaceDiscovery.Names, "namespaces with %+v", test.settings)
 		require.Nil(t, job.HTTPClientConfig.Authorization, "the job must not send the server's token")
 		require.True(t, job.HonorLabels)
-		require.Equal(t, `http://host:80/metrics {instance="host:80", job="kube-state-metrics"}`, relabelTarget(t, job, "pod_container_port_name=http pod_phase=Running"))
-		require.Empty(t, relabelTarget(t, job, "pod_container_port_name=telemetry pod_phase=Running"))
+		require.Empty(t, relabelTarget(t, job, "namespace=metrics pod_container_port_name=telemetry pod_phase=Running"))
+
+		var scraped []string
+		for _, namespace := range []string{"kube-system", "metrics", "metrics-2", "shop"} {
+			if target := relabelTarget(t, job, "pod_container_port_name=http pod_phase=Running namespace="+namespace); target != "" {
+				require.Equal(t, `http://host:80/metrics {instance="host:80", job="kube-state-metrics"}`, target)
+				scraped = append(scraped, namespace)
+			}
+		}
+		require.Equal(t, test.scraped, scraped, "%+v", test.settings)
 	}
 }

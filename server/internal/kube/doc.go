@@ -8,10 +8,10 @@
 //   - scrapeconfigobject.go and discovery.go declare and translate ScrapeConfig objects.
 //   - scrapeconfig.go converts a translated job to Prometheus' type, with the checks of its YAML decoder.
 //   - access.go limits an object to the Secrets and ConfigMaps of its own namespace, which references.go
-//     reads, and to the files of the service account if that namespace is trusted.
+//     reads, and to the cluster's CA and a token for metrics if that namespace is trusted.
 //   - confine.go confines the jobs of an object to its namespace.
 //   - explain.go describes why a job has no targets.
-//   - builtin.go has the jobs for the kubelet, cAdvisor, the API server and kube-state-metrics.
+//   - builtin.go has the jobs for the kubelet, cAdvisor and the API server, and statemetrics.go that for kube-state-metrics.
 //   - clientlog.go reports the errors that the client library does not return.
 //
 // The package only reads from the API server. Prometheus' Kubernetes discovery finds the targets of the

@@ -22,6 +22,11 @@ func (o Object) JobNames() (names []string) {
 // beyond the last rule if a target passes all rules but is invalid. values are those that the targets dropped there have
 // for the last source label of that rule.
 func (o Object) ExplainNoTargets(index, rule int, values []string) string {
+	if o.DropsUntrustedStateMetrics(rule) {
+		return fmt.Sprintf("kube-state-metrics is not scraped, because its namespace (%s) is not trusted; if you have installed it there, "+
+			"add the namespace to kubernetes-trusted-namespaces (kubernetes.stateMetricsNamespaces in the Helm chart)", strings.Join(values, ", "))
+	}
+
 	subject := "the job"
 	switch o.Kind {
 	case kindServiceMonitor:

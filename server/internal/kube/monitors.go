@@ -28,10 +28,10 @@ func (t *translator) serviceMonitor(m *serviceMonitor) (jobs []job) {
 		rules = slices.Concat(rules, podRules(&e.endpoint), copyLabels("service", m.TargetLabels), copyLabels("pod", m.PodTargetLabels),
 			[]relabeling{copyLabel(meta+"service_name", "job")}, jobLabel("service", m.JobLabel))
 		j := t.monitorJob(&m.monitor, &e.endpoint, i, role, rules)
-		if e.BearerTokenFile != "" {
-			j.Client.BearerTokenFile = t.file("bearerTokenFile", e.BearerTokenFile, tokenFile)
+		if t.file("bearerTokenFile", e.BearerTokenFile, tokenFile) != "" {
+			j.Client.BearerTokenFile = monitorTokenFile(&m.Selector)
 			if m.NamespaceSelector.Any {
-				t.warnf("endpoints[%d] sends the server's token to a matching Service in any namespace; "+
+				t.warnf("endpoints[%d] sends a token to a matching Service in any namespace; "+
 					"list the namespaces in namespaceSelector.matchNames", i)
 			}
 		}

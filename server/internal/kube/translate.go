@@ -65,7 +65,7 @@ func (o Object) Equal(other Object) bool {
 type translator struct {
 	ID
 	kubeconfig string
-	trusted    bool // the object may use the files of the service account
+	trusted    bool // the object may use the cluster's CA and a token for metrics
 	// enforcedLabel is empty unless the object is confined to its namespace; see confine.go.
 	enforcedLabel string
 	// read returns the data of a Secret or a ConfigMap.

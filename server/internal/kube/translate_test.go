@@ -174,7 +174,7 @@ endpoints:
 	require.EqualValues(t, "true\n- \xff", j.HTTPClientConfig.BasicAuth.Password)
 	require.Equal(t, "PEM", j.HTTPClientConfig.TLSConfig.CA)
 	require.True(t, jobs[1].HonorTimestamps)
-	require.Equal(t, tokenFile, jobs[1].HTTPClientConfig.Authorization.CredentialsFile)
+	require.Equal(t, metricsTokenFile, jobs[1].HTTPClientConfig.Authorization.CredentialsFile)
 	require.Equal(t, caFile, jobs[1].HTTPClientConfig.TLSConfig.CAFile)
 	require.EqualValues(t, "hunter2", jobs[2].HTTPClientConfig.OAuth2.ClientSecret)
 	require.Len(t, jobs[2].HTTPClientConfig.ProxyConnectHeader["A"], 2)
@@ -218,6 +218,37 @@ func TestTokenForAnyNamespaceIsReported(t *testing.T) {
 	const spec = "{endpoints: [{bearerTokenFile: " + tokenFile + "}], namespaceSelector: {%s}}"
 	require.Empty(t, translate(t, kindServiceMonitor, fmt.Sprintf(spec, "matchNames: [kube-system]"), true).Warnings)
 	require.Contains(t, fmt.Sprint(translate(t, kindServiceMonitor, fmt.Sprintf(spec, "any: true"), true).Warnings), "token to a matching Service in any namespace")
+}
+
+func TestServiceMonitorsNeverSendTheServersToken(t *testing.T) {
+	const token = "bearerTokenFile: " + tokenFile
+	endpoints := fmt.Sprintf("[{%[1]s}, {%[1]s, scheme: https, tlsConfig: {insecureSkipVerify: true}}, {%[1]s, scheme: https, tlsConfig: {caFile: %[2]s}}]", token, caFile)
+
+	for selector, want := range map[string]string{
+		"matchLabels: {k8s-app: kubelet}":                                     kubeletTokenFile,
+		"matchLabels: {app.kubernetes.io/name: kubelet}":                      kubeletTokenFile,
+		"matchExpressions: [{key: k8s-app, operator: In, values: [kubelet]}]": kubeletTokenFile,
+		"matchLabels: {k8s-app: kube-scheduler}":                              metricsTokenFile,
+		"":                                                                    metricsTokenFile,
+	} {
+		jobs := jobsOf(t, translate(t, kindServiceMonitor, fmt.Sprintf("{selector: {%s}, endpoints: %s}", selector, endpoints), true))
+		require.Len(t, jobs, 3)
+		for _, job := range jobs {
+			require.Equal(t, want, job.HTTPClientConfig.Authorization.CredentialsFile, "%s with %q", job.JobName, selector)
+		}
+	}
+}
+
+func TestBuiltInJobsSendTheServersTokenOnlyToVerifiedTargets(t *testing.T) {
+	for insecure, kubeletToken := range map[bool]string{false: tokenFile, true: kubeletTokenFile} {
+		got := map[string]string{}
+		for _, o := range BuiltIn(&config.Kubernetes{Scrape: []string{"kubelet", "cadvisor", "apiserver"}, KubeletInsecureTLS: insecure}) {
+			client := jobsOf(t, o)[0].HTTPClientConfig
+			got[o.Name] = client.Authorization.CredentialsFile
+			require.Equal(t, got[o.Name] != tokenFile, client.TLSConfig.InsecureSkipVerify, o.Name)
+		}
+		require.Equal(t, map[string]string{"apiserver": tokenFile, "kubelet": kubeletToken, "cadvisor": kubeletToken}, got)
+	}
 }
 
 func TestRules(t *testing.T) {

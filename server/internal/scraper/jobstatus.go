@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/model/labels"
@@ -45,6 +46,19 @@ func (s *Scraper) JobStatus(c *promconfig.Config, name string) JobStatus {
 		status.Dropped = new(j.dropped())
 	}
 	return status
+}
+
+// HasTargetWithLabel reports whether any job keeps a target that was discovered with this label.
+func (s *Scraper) HasTargetWithLabel(name model.LabelName, value model.LabelValue) bool {
+	for _, j := range s.endpoints.Load().jobs {
+		for group, kept := range j.kept {
+			hasLabel := func(t endpointTarget) bool { return group.Targets[t.index][name] == value }
+			if group.Labels[name] == value || slices.ContainsFunc(kept, hasLabel) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // findDropped relabels the targets of a job that has no valid target.

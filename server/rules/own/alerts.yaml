@@ -536,6 +536,14 @@ groups:
     annotations:
       summary: "The standby is not being synchronized, although the two sides are running."
       description: "Run `strandline standby` on both sides to see the cause and the remedy. See `strandline manual standby`."
+  - alert: StrandlineStateMetricsUntrusted
+    expr: >-
+      max without (condition, instance, node) (strandline_condition_active{condition="StrandlineStateMetricsUntrusted"} == 1)
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "kube-state-metrics is not scraped, because it runs in a namespace that is not trusted."
+      description: "The notifications in the web UI show the namespace. If you have installed it there, add the namespace to kubernetes-trusted-namespaces, or to kubernetes.stateMetricsNamespaces in the Helm chart. Otherwise, remove kube-state-metrics from kubernetes-scrape."
   - alert: StrandlineTeamUnscoped
     expr: >-
       max without (condition, instance, node) (strandline_condition_active{condition="StrandlineTeamUnscoped"} == 1)

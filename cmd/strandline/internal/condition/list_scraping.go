@@ -58,6 +58,15 @@ var (
 		remedy:   "The Targets page of the web UI shows the cause.",
 	})
 
+	StateMetricsUntrusted = declare(Condition{
+		name:     "StrandlineStateMetricsUntrusted",
+		severity: warning,
+		wait:     10 * time.Minute,
+		scope:    perPair,
+		summary:  "kube-state-metrics is not scraped, because it runs in a namespace that is not trusted.",
+		remedy:   "The notifications in the web UI show the namespace. If you have installed it there, add the namespace to kubernetes-trusted-namespaces, or to kubernetes.stateMetricsNamespaces in the Helm chart. Otherwise, remove kube-state-metrics from kubernetes-scrape.",
+	})
+
 	TargetsScrapedTwice = declare(Condition{
 		name:     "StrandlineTargetsScrapedTwice",
 		severity: notice,

@@ -1,7 +1,7 @@
 # Values for running next to kube-prometheus-stack in the namespace monitoring. If it is in another namespace, replace that
 # name below. See `strandline manual kubernetes`.
 kubernetes:
-  # Its monitors for the kubelet and the control plane authenticate with the service account's token.
+  # Its monitors for the kubelet and the control plane use bearerTokenFile.
   trustedNamespaces: [monitoring]
   # Its monitor for the operator refers to a CA in a Secret.
   secretNamespaces: [monitoring]

@@ -50,11 +50,11 @@ certificates:
 kubernetes:
   # Built-in scrape jobs. They skip the targets that a ServiceMonitor or another object covers.
   scrape: [kubelet, cadvisor, apiserver, kube-state-metrics]
-  # Namespaces in which the job kube-state-metrics searches. A pod there can store series for any namespace. If empty, all
-  # are searched, unless namespaces or enforcedNamespaceLabel is set.
+  # Namespaces in which kube-state-metrics is scraped. A pod there can store series for any namespace. The default is
+  # kube-system, those of the release, trustedNamespaces and namespaces, and those to which its ClusterRole is bound.
   stateMetricsNamespaces: []
-  # Do not verify the certificates of kubelets, which are self-signed in many clusters. Anyone who can intercept this
-  # traffic can then obtain the service account's token.
+  # Do not verify the certificates of kubelets, which are self-signed in many clusters. They then receive a token that can
+  # only read their metrics.
   kubeletInsecureTLS: true
   # Run ServiceMonitor, PodMonitor, Probe, ScrapeConfig and PrometheusRule objects.
   objects: true
@@ -63,7 +63,7 @@ kubernetes:
   selector: ""
   # Confine each object to the series whose label of this name, usually namespace, has the object's namespace.
   enforcedNamespaceLabel: ""
-  # Namespaces whose objects may use the server's service account token and are not confined, in addition to that of the release.
+  # Namespaces whose objects may use bearerTokenFile and are not confined, in addition to that of the release.
   trustedNamespaces: []
   # Namespaces in which the server may read the Secrets and ConfigMaps that objects refer to, or ["*"].
   secretNamespaces: []
@@ -222,7 +222,7 @@ networkPolicy:
 rbac:
   create: true
 serviceAccount:
-  # If false, the account must exist. The chart still creates the account of the rollout Job.
+  # If false, the account must exist. The chart still creates the accounts for scraping and for the rollout Job.
   create: true
   # Defaults to the name of the StatefulSet.
   name: ""

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,6 +51,8 @@ type controlPlane struct {
 	ca        []byte
 	client    kubernetes.Interface
 	sandboxes atomic.Int32 // created so far; each has a new address
+
+	kubeletUsers sync.Map // the user of the last request to a kubelet, by the address of the client
 }
 
 func startControlPlane(t *testing.T) *controlPlane {
@@ -89,8 +92,8 @@ func startControlPlane(t *testing.T) *controlPlane {
 	})
 	c.ca, err = os.ReadFile(c.path("pki/apiserver.crt"))
 	require.NoError(t, err)
-	c.start(t, "kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false",
-		"--controllers=statefulset,daemonset,deployment,replicaset,job,serviceaccount,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,pvc-protection,ttl-after-finished")
+	c.start(t, "kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false", "--service-account-private-key-file=sa.key",
+		"--controllers=statefulset,daemonset,deployment,replicaset,job,serviceaccount,serviceaccount-token,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,pvc-protection,ttl-after-finished")
 	return c
 }
 

@@ -86,7 +86,8 @@ func TestMonitoringValues(t *testing.T) {
 		"config.kubernetes-scrape=kubelet,kubernetes.scrape={kubelet}": {"!kube-state-metrics\n"},
 		"kubernetes.stateMetricsNamespaces={a}":                        {"job_name: kubernetes/kube-state-metrics", "names:\n      - a\n", "!\n- kube-state-metrics\n"},
 		"image.tag=old,kubernetes.namespaces={a}":                      {"names:\n      - kube-system\n      - default\n      - a\n", "!\n- kube-state-metrics\n"},
-		"kubernetes.enforcedNamespaceLabel=namespace":                  {"kubernetes-enforced-namespace-label: namespace"},
+		"image.tag=old": {"names:\n      - kube-system\n      - default\n"},
+		"kubernetes.enforcedNamespaceLabel=namespace": {"kubernetes-enforced-namespace-label: namespace"},
 	} {
 		out, err := render(values)
 		require.NoError(t, err, out)

@@ -1,6 +1,7 @@
 package charttest
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -24,6 +25,34 @@ func testScraping(t *testing.T, r *release) {
 		`from_prometheus_rule`,
 	} {
 		r.awaitResult(t, expr)
+	}
+	r.requireKubeletTokenIsLimited(t)
+}
+
+// requireKubeletTokenIsLimited checks that the only permission that kubelets receive from the release is that for their metrics.
+func (r *release) requireKubeletTokenIsLimited(t *testing.T) {
+	users := map[string]bool{}
+	await(t, "a pod has scraped a kubelet", func() error {
+		for _, address := range strings.Fields(r.kubectl(t, "-n", r.namespace, "get", "pods", "-o", "jsonpath={.items[*].status.podIP}")) {
+			if user, ok := r.kubeletUsers.Load(address); ok {
+				users[user.(string)] = true
+			}
+		}
+		if len(users) == 0 {
+			return errors.New("no request has arrived")
+		}
+		return nil
+	})
+
+	permissions := func(user string) (lines []string) {
+		for line := range strings.Lines(r.kubectl(t, "-n", r.namespace, "auth", "can-i", "--list", "--as", user)) {
+			lines = append(lines, strings.Join(strings.Fields(line), " "))
+		}
+		return lines
+	}
+	want := append(permissions("system:serviceaccount:"+r.namespace+":unbound"), "nodes/metrics [] [] [get]")
+	for user := range users {
+		require.ElementsMatch(t, want, permissions(user), "the permissions of %s", user)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -38,7 +39,7 @@ func testStack(t *testing.T, c *controlPlane) {
 	r.write(t)
 
 	r.runInOrder(t, []step{
-		{"inherit kube-state-metrics", testInheritStateMetrics},
+		{"find kube-state-metrics", testFindStateMetrics},
 		{"upgrade from the release", testUpgradeFromRelease},
 		{"next to the stack", testNextToStack},
 		{"replace the stack", testReplaceStack},
@@ -55,9 +56,10 @@ func startStack(t *testing.T, c *controlPlane) *kubelet {
 		return err
 	})
 	k := startKubelet(t, c, stackNamespace)
+	metricsURL := &authorizationv1.NonResourceAttributes{Verb: "get", Path: "/metrics"}
 	server := newServer(t, "10.88.0.22", 25453, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/plain")
-		if r.URL.Path == "/metrics" && !c.mayScrape(r, "host-0") {
+		if r.URL.Path == "/metrics" && !c.isAllowed(r, &authorizationv1.SubjectAccessReviewSpec{NonResourceAttributes: metricsURL}) {
 			w.WriteHeader(http.StatusForbidden)
 		}
 	})
@@ -84,7 +86,6 @@ func testUpgradeFromRelease(t *testing.T, r *release) {
 	require.NoError(t, r.deploy(chart, "--reuse-values"), "the chart must work with the released server")
 	r.awaitNodes(t, 3)
 	r.awaitResult(t, `count(last_over_time(kube_pod_info{job="kube-state-metrics",pod="crashing"}[15s]))`)
-	r.requireInheritanceIsChecked(t)
 
 	require.NoError(t, r.deploy(chart, "--reset-then-reuse-values", "--values", chart+"/values-next-to-stack.yaml", "--set", "image.tag=new"))
 	r.awaitNodes(t, 3)
@@ -135,6 +136,7 @@ func testNextToStack(t *testing.T, r *release) {
 		"kubernetes/kube-state-metrics":                        1, // the one in kube-system, which no selected object covers
 		teamPool:                                               1,
 	})
+	r.requireKubeletTokenIsLimited(t)
 	r.awaitResult(t, `ALERTS{alertname="StackWatchdog",alertstate="firing"}`)
 	r.awaitResult(t, `absent(ALERTS{alertname="KubeSchedulerDown"})`)
 	var data struct{ ActiveAlertmanagers []any }

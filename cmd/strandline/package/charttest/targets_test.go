@@ -85,17 +85,30 @@ func serveMetrics(w http.ResponseWriter, name string) {
 	fmt.Fprint(w, strings.NewReplacer("NOW", fmt.Sprint(now), "MEASURED", fmt.Sprint(now-3)).Replace(string(text)))
 }
 
-// mayScrape authorizes a request as a kubelet does.
+// mayScrape authorizes a request as a kubelet does, and records its user.
 func (c *controlPlane) mayScrape(r *http.Request, host string) bool {
+	review := &authorizationv1.SubjectAccessReviewSpec{
+		ResourceAttributes: &authorizationv1.ResourceAttributes{Verb: "get", Resource: "nodes", Subresource: "metrics", Name: host},
+	}
+	allowed := c.isAllowed(r, review)
+
+	if address, _, err := net.SplitHostPort(r.RemoteAddr); err == nil && review.User != "" {
+		c.kubeletUsers.Store(address, review.User)
+	}
+	return allowed
+}
+
+// isAllowed adds the user of a request's token to review, and reports whether the API server allows it.
+func (c *controlPlane) isAllowed(r *http.Request, review *authorizationv1.SubjectAccessReviewSpec) bool {
 	token, err := c.client.AuthenticationV1().TokenReviews().Create(r.Context(), &authenticationv1.TokenReview{
 		Spec: authenticationv1.TokenReviewSpec{Token: strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")},
 	}, metav1.CreateOptions{})
 	if err != nil || !token.Status.Authenticated {
 		return false
 	}
-	access, err := c.client.AuthorizationV1().SubjectAccessReviews().Create(r.Context(), &authorizationv1.SubjectAccessReview{
-		Spec: authorizationv1.SubjectAccessReviewSpec{User: token.Status.User.Username, Groups: token.Status.User.Groups,
-			ResourceAttributes: &authorizationv1.ResourceAttributes{Verb: "get", Resource: "nodes", Subresource: "metrics", Name: host}},
-	}, metav1.CreateOptions{})
+
+	review.User = token.Status.User.Username
+	review.Groups = token.Status.User.Groups
+	access, err := c.client.AuthorizationV1().SubjectAccessReviews().Create(r.Context(), &authorizationv1.SubjectAccessReview{Spec: *review}, metav1.CreateOptions{})
 	return err == nil && access.Status.Allowed
 }

@@ -4,6 +4,7 @@ kind: Kustomization
 namespace: metrics
 resources:
 - rbac.yaml
+- scrape-accounts.yaml
 - services.yaml
 - dashboards.yaml
 - nodes.yaml

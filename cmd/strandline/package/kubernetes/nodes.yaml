@@ -115,6 +115,8 @@ spec:
         - {name: tmp, mountPath: /tmp} # used to recover corrupt metadata
         - {name: config, mountPath: /etc/strandline, readOnly: true}
         - {name: tokens, mountPath: /etc/strandline-tokens, readOnly: true}
+        - {name: scrape-kubelet, mountPath: /var/run/secrets/strandline/kubelet, readOnly: true}
+        - {name: scrape-metrics, mountPath: /var/run/secrets/strandline/metrics, readOnly: true}
         - {name: certs, mountPath: /etc/strandline-certs, readOnly: true}
         - {name: dashboards, mountPath: /etc/strandline-dashboards, readOnly: true}
       volumes:
@@ -124,6 +126,11 @@ spec:
         configMap: {name: "strandline"}
       - name: tokens
         secret: {secretName: strandline-tokens, defaultMode: 288} # 0440
+      # These are optional, so that a missing token stops only its scrapes.
+      - name: scrape-kubelet
+        secret: {secretName: strandline-scrape-kubelet, defaultMode: 288, optional: true}
+      - name: scrape-metrics
+        secret: {secretName: strandline-scrape-metrics, defaultMode: 288, optional: true}
       - name: certs
         secret: {secretName: strandline-certs, defaultMode: 288}
       - name: dashboards

@@ -17,6 +17,12 @@ app.kubernetes.io/name: {{ include "strandline.name" . }}
 {{- .Values.serviceAccount.name | default (include "strandline.name" .) -}}
 {{- end }}
 
+{{/* The only permission of each service account whose token is sent to scrape targets, by the directory of that token. */}}
+{{- define "strandline.scrapeAccounts" -}}
+kubelet: {apiGroups: [""], resources: [nodes/metrics], verbs: [get]}
+metrics: {nonResourceURLs: [/metrics, /metrics/slis], verbs: [get]}
+{{- end }}
+
 {{/* The metadata of a namespaced object. The argument is a list of the context and a suffix for the name. */}}
 {{- define "strandline.metadata" -}}
 {{- $ := first . -}}

@@ -1,13 +1,11 @@
 {{- include "strandline.validate" . }}
 {{- $name := include "strandline.name" . }}
 {{- $cluster := eq .Values.mode "cluster" }}
+{{- $scrapeAccounts := include "strandline.scrapeAccounts" . | fromYaml }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "strandline.metadata" (list . "") | nindent 2 }}
-  {{- with include "strandline.inheritedStateMetrics" . }}
-  annotations: {strandline/state-metrics-namespaces: {{ quote . }}}
-  {{- end }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ ternary .Values.replicas 1 $cluster }}
@@ -126,6 +124,9 @@ spec:
         - {name: tmp, mountPath: /tmp} # used to recover corrupt metadata
         - {name: config, mountPath: /etc/strandline, readOnly: true}
         - {name: tokens, mountPath: /etc/strandline-tokens, readOnly: true}
+        {{- range $account, $_ := $scrapeAccounts }}
+        - {name: scrape-{{ $account }}, mountPath: /var/run/secrets/strandline/{{ $account }}, readOnly: true}
+        {{- end }}
         {{- if $cluster }}
         - {name: certs, mountPath: /etc/strandline-certs, readOnly: true}
         {{- end }}
@@ -146,6 +147,11 @@ spec:
         {{- end }}
       - name: tokens
         secret: {secretName: {{ include "strandline.tokenSecret" . }}, defaultMode: 288} # 0440
+      # These are optional, so that a missing token stops only its scrapes.
+      {{- range $account, $_ := $scrapeAccounts }}
+      - name: scrape-{{ $account }}
+        secret: {secretName: {{ $name }}-scrape-{{ $account }}, defaultMode: 288, optional: true}
+      {{- end }}
       {{- if $cluster }}
       - name: certs
         secret: {secretName: {{ include "strandline.certificateSecret" . }}, defaultMode: 288}
