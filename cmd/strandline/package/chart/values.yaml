@@ -34,6 +34,7 @@ persistence:
   retentionPercent: null
 
 auth:
+  # If false, clients that use a public host name other than ingress.host require it in config.hosts.
   enabled: true
   # Secret with the keys admin, read and write, each a bearer token. If empty, the tokens are generated.
   existingSecret: ""

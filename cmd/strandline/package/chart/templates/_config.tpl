@@ -41,11 +41,10 @@
 {{- if and (has "kube-state-metrics" $scrape) (hasKey $v.config "kubernetes-scrape") }}
 {{- $_ := set $c "kubernetes-scrape" (append (get $c "kubernetes-scrape" | join "," | splitList ",") "kube-state-metrics" | compact | uniq) }}
 {{- end }}
-{{- if $c.hosts }}{{/* The rollout Job uses the name of the Service. */}}
-{{- $_ := set $c "hosts" (append (join "," $c.hosts | splitList ",") (include "strandline.name" .)) }}
-{{- if include "strandline.hasDataSource" . }}
-{{- $_ := set $c "hosts" (append $c.hosts (printf "%s.%s" (include "strandline.name" .) .Release.Namespace)) }}
-{{- end }}
+{{- /* Without authentication, the server rejects public names, and a namespace such as prod is also a top-level domain. */}}
+{{- if or $c.hosts (not $v.auth.enabled) }}
+{{- $hosts := $c.hosts | default list | join "," | splitList "," }}
+{{- $_ := set $c "hosts" (concat $hosts (include "strandline.hostNames" . | fromJsonArray) | compact | uniq) }}
 {{- end }}
 {{- if $v.auth.enabled }}
 {{- $tokens := $v.config.tokens | default list }}
@@ -55,6 +54,17 @@
 {{- $_ := set $c "tokens" $tokens }}
 {{- end }}
 {{- toYaml $c }}
+{{- end }}
+
+{{/* The names of the Service and the Ingress, as a JSON list. The setting hosts does not support wildcards. */}}
+{{- define "strandline.hostNames" -}}
+{{- $name := include "strandline.name" . }}
+{{- $qualified := printf "%s.%s" $name .Release.Namespace }}
+{{- $names := list $name $qualified (print $qualified ".svc") (print $qualified ".svc.cluster.local") }}
+{{- if and .Values.ingress.enabled (not (contains "*" .Values.ingress.host)) }}
+{{- $names = append $names .Values.ingress.host }}
+{{- end }}
+{{- toJson $names }}
 {{- end }}
 
 {{/* prometheus.yml */}}
