@@ -59,6 +59,9 @@ type Options struct {
 	// RetentionBytes bounds the blocks, including those in the object-store tier: samples more than a
 	// day ahead of the clock go first, then the oldest. Negative: no bound.
 	RetentionBytes int64
+	// RetentionDiskPercent gives a new store a size limit of this percentage of its file system, unless RetentionBytes is
+	// set. In an existing store, it can only raise the recorded limit. Zero: no such limit. Server only.
+	RetentionDiskPercent int
 	// WarmAfter and ColdAfter are the ages at which data moves to the warm and cold tiers.
 	// Defaults: 7 and 30 days.
 	WarmAfter, ColdAfter time.Duration
@@ -186,6 +189,19 @@ func (o *Options) ensureDiskDefaults(dir string) {
 	minFree := diskspace.DefaultMinFree(o.FS, dir)
 	def(&o.MinFreeBytes, minFree)
 	def(&o.SegmentBytes, diskspace.DefaultSegmentBytes(minFree))
+}
+
+// diskLimit returns the size limit of RetentionDiskPercent for the file system that holds dir, or 0 if it is unknown.
+func (o *Options) diskLimit(dir string) int64 {
+	if o.RetentionDiskPercent == 0 {
+		return 0
+	}
+
+	// A size limit also counts and deletes the blocks that have left this file system.
+	if o.Objects.TierAfter > 0 || o.WarmDir != "" || o.ColdDir != "" {
+		return -1
+	}
+	return diskspace.Share(o.FS, dir, o.RetentionDiskPercent)
 }
 
 // orOS returns fsys, or the operating system's file system if it is nil.

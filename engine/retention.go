@@ -30,6 +30,7 @@ type RetentionSettings = retention.Settings
 //   - Unmatched ([]int) is deprecated, and only older versions set it. See RetentionEffect.Matched.
 //   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
 //   - Bytes (int64) is the size of the blocks that counted against the size limit at the node's last maintenance run.
+//   - DiskLimit (int64) is the size limit that follows from Options.RetentionDiskPercent, or 0.
 //   - Starts (opaque) has the oldest sample and the cutoff of each replica at that run.
 //   - Confirms (bool) reports that the node's release honors DB.ConfirmRetention.
 //
@@ -270,6 +271,7 @@ func (db *DB) initRetention() {
 		RequireDownsamplingLevel: db.requireDownsamplingLevel,
 	}
 	db.retention = retention.New(env, s, db.hasNoWrites())
+	db.retention.SetDiskLimit(db.opts.diskLimit(db.dir))
 }
 
 func (db *DB) backupKeepUnknown() (unknown bool) {

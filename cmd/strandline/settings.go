@@ -111,11 +111,12 @@ func (f *settingFlag) Set(s string) error {
 // Type implements pflag.Value.
 func (f *settingFlag) Type() string { return f.typ }
 
-// These environment variables set the defaults of config.auto-reload and cluster-expected-nodes. The Helm chart uses
-// them because older servers, which reject the flags, ignore them.
+// These environment variables set the defaults of settings. The Helm chart uses them because older servers, which reject
+// the flags, ignore them.
 const (
 	autoReloadVariable    = "STRANDLINE_AUTO_RELOAD"
 	expectedNodesVariable = "STRANDLINE_CLUSTER_EXPECTED_NODES"
+	diskPercentVariable   = "STRANDLINE_RETENTION_DISK_PERCENT"
 )
 
 // settingsOf returns a function that reads the settings, at startup and at each reload.
@@ -131,7 +132,11 @@ func settingsOf(cmd *cobra.Command, file *string) func() (*config.Config, error)
 			}
 		}
 		c, err := config.Load(data, flags)
-		for variable, setting := range map[string]string{autoReloadVariable: "config.auto-reload", expectedNodesVariable: "cluster-expected-nodes"} {
+		for variable, setting := range map[string]string{
+			autoReloadVariable:    "config.auto-reload",
+			expectedNodesVariable: "cluster-expected-nodes",
+			diskPercentVariable:   "retention-disk-percent",
+		} {
 			if value := os.Getenv(variable); err == nil && value != "" && !c.IsSet(setting) {
 				flags[setting] = value
 				if c, err = config.Load(data, flags); err != nil {

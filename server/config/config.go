@@ -59,6 +59,7 @@ type Config struct {
 	StandbyAllowedDifferences []string
 
 	Retention, WarmAfter, ColdAfter, FlushInterval, MaxFuture time.Duration
+	RetentionDiskPercent                                      int
 	RetentionBytes, HeadBytes, MinFreeBytes, ScrubRate        int64
 	BackupRate                                                int64
 	WarmDir, ColdDir, BackupDir, BackupSchedule               string

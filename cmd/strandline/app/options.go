@@ -50,10 +50,11 @@ func engineOptions(env *environment) *engine.Options {
 		FlushInterval: c.FlushInterval, HeadBytes: memory.head, MemoryShort: env.pool.Short, MaxSeries: orNegative(memory.maxSeries), SeriesBytes: memory.series,
 		SeriesLimits: seriesLimits(c, c.TenantLabel), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: memory.indexCache,
 		ScrubRate: c.ScrubRate, BackupRate: c.BackupRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
-		MaxLevel:       c.MaxFeatureLevel,
-		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
-		LongRunning:    !env.host.embedded,
-		ReplicateEarly: true,
+		RetentionDiskPercent: c.RetentionDiskPercent,
+		MaxLevel:             c.MaxFeatureLevel,
+		MaxOpenFiles:         blockFilesWithin(maxOpenFiles()),
+		LongRunning:          !env.host.embedded,
+		ReplicateEarly:       true,
 	}
 	if c.AdaptsMinFreeBytes() {
 		o.MinFreeBytes = 0

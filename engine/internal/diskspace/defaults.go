@@ -1,6 +1,7 @@
 package diskspace
 
 import (
+	"math"
 	"path"
 
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -12,6 +13,8 @@ const (
 	lowestMinFree  = 4 << 20
 	highestMinFree = 256 << 20
 	minFreeDivisor = 8
+
+	mebibyte = 1 << 20
 )
 
 // sizedFS is a file system that reports its capacity, like vfs.OS.
@@ -22,9 +25,27 @@ type sizedFS interface {
 // DefaultMinFree returns the default of MinFreeBytes for a data directory, which need not exist yet. It depends on the
 // capacity instead of the free space, so that it is the same after a restart on a full disk.
 func DefaultMinFree(fsys vfs.FS, dir string) int64 {
+	capacity := capacityOf(fsys, dir)
+	if capacity == 0 {
+		return highestMinFree
+	}
+
+	fraction := capacity / minFreeDivisor / mebibyte * mebibyte
+	return int64(min(max(fraction, lowestMinFree), highestMinFree))
+}
+
+// Share returns a percentage of the file system that holds dir, in whole MiB. It returns 0 if the capacity is unknown.
+func Share(fsys vfs.FS, dir string, percent int) int64 {
+	capacity := min(capacityOf(fsys, dir), math.MaxInt64)
+	return int64(capacity) / mebibyte * int64(percent) / 100 * mebibyte
+}
+
+// capacityOf returns the size of the file system that holds dir, which need not exist yet. It returns 0 if that is
+// unknown, as on some network and FUSE file systems.
+func capacityOf(fsys vfs.FS, dir string) uint64 {
 	sized, ok := fsys.(sizedFS)
 	if !ok {
-		return highestMinFree
+		return 0
 	}
 
 	capacity, err := sized.Capacity(dir)
@@ -32,13 +53,10 @@ func DefaultMinFree(fsys vfs.FS, dir string) int64 {
 		dir = path.Dir(dir)
 		capacity, err = sized.Capacity(dir)
 	}
-	if err != nil || capacity == 0 { // Some network and FUSE file systems report no capacity.
-		return highestMinFree
+	if err != nil {
+		return 0
 	}
-
-	const mebibyte = 1 << 20
-	fraction := capacity / minFreeDivisor / mebibyte * mebibyte
-	return int64(min(max(fraction, lowestMinFree), highestMinFree))
+	return capacity
 }
 
 // DefaultSegmentBytes returns the maximum size of WAL segments that suits a default from DefaultMinFree. Segments are

@@ -124,6 +124,8 @@ type Report struct {
 	FitsIn int64 `json:"fitsIn,omitempty"`
 	// Bytes is the size of the node's blocks that counted against the size limit at its last maintenance run.
 	Bytes int64 `json:"bytes,omitempty"`
+	// DiskLimit is the size limit that suits the node's disk, or 0. See Manager.SetDiskLimit.
+	DiskLimit int64 `json:"diskLimit,omitempty"`
 	// Starts describes the node's replicas at that run. Older versions do not set it.
 	Starts shardStarts `json:"starts,omitempty"`
 	// Confirms reports that the node's release honors confirmations. See ConfirmationKey.

@@ -155,7 +155,7 @@ func (m *Manager) Warnings() Warnings {
 
 // reportWarnings publishes the warnings of a decision.
 func (m *Manager) reportWarnings(d *policyDecision) {
-	warnings := d.warnings(m.Settings())
+	warnings := d.warnings(m.withDiskLimit(m.Settings()))
 	m.addSuspensionWarning(&warnings, d.policy.bytes)
 	if d.behind {
 		warnings.Blocked = append(warnings.Blocked, "The changed retention settings wait until this node's replicas are up to date, and no samples expire by age meanwhile. If this persists, run `strandline cluster status` to find shards that have no leader or lag.")

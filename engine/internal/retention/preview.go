@@ -41,7 +41,7 @@ func (m *Manager) Preview(ctx context.Context, r model.Reader, s Settings, sampl
 	}
 	p, now := m.Policy().with(s), m.env.Ages.Now(m.env.Clock.Now())
 	a, cs := compareSettings(m.Policy(), s, peers), p.hourly(now)
-	byKind := a.previewWarnings(s)
+	byKind := a.previewWarnings(m.withDiskLimit(s))
 	m.addSuspensionWarning(&byKind, p.bytes)
 	warnings = byKind.All()
 	kept, unknown := m.predictSizeLimit(ctx, p.bytes, now)

@@ -165,6 +165,7 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 			return nil, false, nil
 		}
 	}
+	in.recorded = m.followDisks(in.recorded, !record.exists, peers)
 	held := m.heldShards() // A replica that arrives during catchUp may not be up to date.
 	catchUp := sync.OnceValue(func() error { _, err := m.peerReports(ctx, true); return err })
 	// After a restart, the samples that a change would delete may still be in the log. A full disk has no grace period.

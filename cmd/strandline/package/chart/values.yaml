@@ -25,12 +25,10 @@ resources:
 
 persistence:
   # Kubernetes does not allow an upgrade to change these two values. To enlarge the volumes, edit their claims.
-  # This size can fill up long before the default retention applies. See "Disk space" in `strandline manual kubernetes`.
+  # A new installation deletes the oldest samples when its volumes are 80% full. See "Disk space" in `strandline manual kubernetes`.
   size: 100Gi
   storageClass: ""
-  # Delete the oldest samples when the blocks exceed this percentage of size, such as 80. It sets retention-bytes.
-  # If it is not set, a full volume rejects writes instead. To remove the limit again, set it to 0.
-  # Omitting it again, as a rollback does, keeps the limit.
+  # Set retention-bytes to this percentage of size instead, also for existing data. With 0, a full volume rejects writes.
   retentionPercent: null
 
 auth:

@@ -86,8 +86,22 @@ func testInstall(t *testing.T, r *release) {
 	require.ErrorContains(t, err, "401")
 	notes, err := r.run("helm", "get", "notes", r.name, "--namespace", r.namespace)
 	require.NoError(t, err)
-	require.Contains(t, notes, "volumes of 100Gi are full after 18 to 113 days, but the retention is 395d")
+	require.Contains(t, notes, "volumes of 100Gi hold 15 to 90 days of samples")
+	await(t, "the size limit is recorded", func() error {
+		if r.retentionBytes(t) == "0" {
+			return errors.New("there is no limit")
+		}
+		return nil
+	})
 	require.NotContains(t, notes, "kube-state-metrics", "this release does not scrape it")
+}
+
+// retentionBytes returns the size limit that is in effect.
+func (r *release) retentionBytes(t *testing.T) string {
+	var flags map[string]string
+	await(t, "the settings are listed", func() error { return r.get(t.Context(), "/api/v1/status/flags", &flags) })
+	require.Equal(t, "80", flags["retention-disk-percent"])
+	return flags["retention-bytes"]
 }
 
 // applyRendered renders the chart without access to the API server, as Argo CD does, and validates it with a dry run.

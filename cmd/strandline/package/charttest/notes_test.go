@@ -43,3 +43,29 @@ func TestWarningsInNotes(t *testing.T) {
 		}
 	}
 }
+
+func TestHistoryInNotes(t *testing.T) {
+	needTools(t)
+	dir := chartWithNotes(t)
+	const existing = "has no such limit"
+	// A leading ! marks text that must be absent.
+	for flags, wants := range map[string][]string{
+		"--set=mode=standalone":                                  {"100Gi hold 15 to 90 days", "80% full", "!" + existing},
+		"--set=replicas=6,persistence.size=1Ti":                  {"1Ti hold 308 to 1851 days"},
+		"--is-upgrade":                                           {existing},
+		"--set=restore.from=s3://b":                              {existing},
+		"--is-upgrade --set=persistence.retentionPercent=50":     {"100Gi hold 9 to 56 days", "!" + existing},
+		"--set=persistence.retentionPercent=0":                   {"!days"},
+		"--set=config.retention-bytes=1TiB":                      {"!days"},
+		"--set=objectStore.url=s3://b,objectStore.tierAfter=60d": {"!days"},
+	} {
+		args := []string{"template", "x", dir, "--show-only", "templates/notes.yaml", "--kube-version", "1.34.0"}
+		out, err := output("helm", append(args, strings.Fields(flags)...)...)
+		require.NoError(t, err, out)
+
+		for _, want := range wants {
+			text, absent := strings.CutPrefix(want, "!")
+			require.Equal(t, !absent, strings.Contains(out, text), "%s: %q in %s", flags, want, out)
+		}
+	}
+}

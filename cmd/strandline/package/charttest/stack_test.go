@@ -90,6 +90,7 @@ func testUpgradeFromRelease(t *testing.T, r *release) {
 	require.NoError(t, r.deploy(chart, "--reset-then-reuse-values", "--values", chart+"/values-next-to-stack.yaml", "--set", "image.tag=new"))
 	r.awaitNodes(t, 3)
 	require.Equal(t, before, claims(), "the volumes after the upgrade")
+	require.Equal(t, "0", r.retentionBytes(t), "an upgrade must not add a size limit")
 	notes, err := r.run("helm", "get", "notes", r.name, "--namespace", r.namespace)
 	require.NoError(t, err)
 	require.Contains(t, notes, "kube-state-metrics is scraped only in these namespaces: kube-system, replacement, monitoring.")

@@ -81,8 +81,9 @@ spec:
         - name: ZONE # empty unless Kubernetes copies this label from the host to the pod
           valueFrom:
             fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
-        # The default of config.auto-reload. The server of an older image.tag would reject the flag.
+        # The defaults of config.auto-reload and retention-disk-percent. The server of an older image.tag would reject the flags.
         - {name: STRANDLINE_AUTO_RELOAD, value: "true"}
+        - {name: STRANDLINE_RETENTION_DISK_PERCENT, value: "80"}
         - name: STRANDLINE_CLUSTER_EXPECTED_NODES # the default of cluster-expected-nodes
           valueFrom:
             configMapKeyRef: {name: strandline-size, key: replicas, optional: true}

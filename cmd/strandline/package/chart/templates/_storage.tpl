@@ -14,24 +14,26 @@
 {{- end }}
 {{- end }}
 
+{{/* The share of a volume that the blocks may use. The rest is for the WAL and compaction. */}}
+{{- define "strandline.diskPercent" -}}80{{- end }}
+
 {{/*
-A warning if the volumes can fill up before samples expire. The manual sizes the chart for 2,000 pods with 330 series each,
-which at 30 seconds are 1.9 billion samples per day. They need 906 MiB at 0.5 bytes each, and 5,438 MiB at 3 bytes.
+How much history the volumes hold, or nothing if that depends on other settings. The manual sizes the chart for 2,000 pods with
+330 series each, which at 30 seconds are 1.9 billion samples per day. They need 906 MiB at 0.5 bytes each, and 5,438 MiB at 3 bytes.
 */}}
-{{- define "strandline.volumeWarning" -}}
+{{- define "strandline.historyNote" -}}
 {{- $config := include "strandline.config" . | fromYaml }}
-{{- $retention := $config.retention | default "395d" | toString }}
-{{- $days := 395 }}
-{{- if regexMatch "^[0-9]+[hdwy]$" $retention }}
-{{- $hours := get (dict "h" 1 "d" 24 "w" 168 "y" 8760) (regexFind "[hdwy]" $retention) }}
-{{- $days = div (mul (regexFind "[0-9]+" $retention | atoi) $hours) 24 }}
-{{- end }}
+{{- $percent := .Values.persistence.retentionPercent }}
+{{- $isDefault := kindIs "invalid" $percent }}
+{{- if $isDefault }}{{ $percent = include "strandline.diskPercent" . }}{{ end }}
+{{- $isOverridden := or .Values.existingConfigMap (pick .Values.config "retention-bytes" "retention-disk-percent" "warm-dir" "cold-dir") }}
+{{- if and $percent (not $isOverridden) (not (get $config "object-store-tier-after")) }}
 {{- /* Each sample is stored on three of the pods. */}}
-{{- $capacity := div (mul (include "strandline.volumeMiB" .) (ternary .Values.replicas 3 (eq .Values.mode "cluster"))) 3 }}
-{{- $limited := or (regexMatch "^[0.]*[1-9]" (get $config "retention-bytes" | toString)) (get $config "object-store-tier-after") }}
-{{- if and (not $limited) (not .Values.existingConfigMap) (lt (div $capacity 5438) (int64 $days)) -}}
-WARNING: With 2,000 monitored pods, volumes of {{ .Values.persistence.size }} are full after {{ div $capacity 5438 }} to {{ div $capacity 906 }} days, but the retention is {{ $retention }}.
-A full volume rejects writes. Use larger volumes, shorten config.retention, or set persistence.retentionPercent=80 to delete
-the oldest samples in time. See "Disk space" in `strandline manual kubernetes`.
+{{- $capacity := div (mul (include "strandline.volumeMiB" .) $percent (ternary .Values.replicas 3 (eq .Values.mode "cluster"))) 300 -}}
+With 2,000 monitored pods, volumes of {{ .Values.persistence.size }} hold {{ div $capacity 5438 }} to {{ div $capacity 906 }} days of samples. The oldest samples are deleted
+when the volumes are {{ $percent }}% full, or when they reach the retention. See "Disk space" in `strandline manual kubernetes`.
+{{- if and $isDefault (or .Release.IsUpgrade (.Values.restore).from) }}
+Data from version 0.8.0 or earlier has no such limit unless you set persistence.retentionPercent={{ $percent }}.
+{{- end }}
 {{- end }}
 {{- end }}

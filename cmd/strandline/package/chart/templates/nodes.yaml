@@ -83,8 +83,9 @@ spec:
         - name: ZONE # empty unless Kubernetes copies this label from the host to the pod
           valueFrom:
             fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
-        # The default of config.auto-reload. The server of an older image.tag would reject the flag.
+        # The defaults of config.auto-reload and retention-disk-percent. The server of an older image.tag would reject the flags.
         - {name: STRANDLINE_AUTO_RELOAD, value: "true"}
+        - {name: STRANDLINE_RETENTION_DISK_PERCENT, value: {{ include "strandline.diskPercent" . | quote }}}
         {{- if $cluster }}
         - name: STRANDLINE_CLUSTER_EXPECTED_NODES # the default of cluster-expected-nodes
           valueFrom:
