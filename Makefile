@@ -23,6 +23,8 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 RELEASE_GO := go1.27.5
 # The latest release.
 RELEASED := 0e2d8045
+# The files in cmd/strandline/internal/compat that follow an upgrade step of the next release. See compat-check.
+CHANGED_PROGRAMS :=
 # Earlier releases, which only write or reject the data directories in tests. They share no cluster with this version.
 BEFORE_HOLD := 24046384
 BEFORE_JOBS := bbbf4ce2
@@ -53,7 +55,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -t
 .PHONY: help build dist dist-test vuln-check web screenshots demo run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
 .PHONY: test test-binary test-selected test-queue test-others test-repeat
 .PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-cores test-headroom test-long test-race test-kubernetes test-simulation
-.PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
+.PHONY: check go-check web-check workflow-check compat-check race fuzz alerts-test soak
 .PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-scrape-small bench-objects bench-cluster bench-scaling bench-zones bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
 
 help: ## list the targets
@@ -414,7 +416,7 @@ test-race: $(TESTTIER) ## run the most concurrent tests with the race detector; 
 	$(RACE) $(GO_TEST) -race $(filter-out ./cluster,$(call packages,race)) $(call tier,race)
 	$(RACE) $(GO_TEST) $(RACE_CLUSTER) $(call tier,race) -seeds 5 -move-seeds 2 -recovery-seeds 1
 
-check: ## formatting, dense statements, vet, staticcheck, import direction, API compatibility, other platforms; the web UI if Node is installed, and the workflows if micromamba is
+check: ## formatting, dense statements, vet, staticcheck, import direction, unchanged compatibility programs, other platforms; the web UI if Node is installed, and the workflows if micromamba is
 	@$(MAKE) $(QUEUE) go-check web-check workflow-check
 
 ACTIONLINT_DIR := $(CACHE)/actionlint-$(ACTIONLINT)
@@ -431,7 +433,7 @@ cross-check:
 	go run ./cmd/strandline/internal/crosscheck linux/386 ./engine ./query ./query/live
 	go run ./cmd/strandline/internal/crosscheck windows/amd64 ./engine ./query ./query/live
 
-go-check: api-check cross-check
+go-check: compat-check cross-check
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$out" ] || { echo "gofmt: $$out"; exit 1; }
 	go run ./cmd/strandline/internal/densecheck $(RELEASED)
 	$(LAZY_GC) go vet -stdmethods=false -tags invariants ./...  # stdmethods mistakes chunkenc.Iterator.Seek for io.Seeker
@@ -468,19 +470,15 @@ $(CACHE)/source/%/go.mod:
 	@git cat-file -e '$*^{commit}' || { echo "This target needs commit $*. Use a full clone, or run: git fetch --unshallow"; exit 1; }
 	@rm -rf $(@D) $(@D).tmp; mkdir -p $(@D).tmp; git archive $* | tar -x -C $(@D).tmp; mv $(@D).tmp $(@D)
 
-API_LIST := cmd/strandline/internal/apicheck/api.txt
+COMPAT := cmd/strandline/internal/compat
+# If the latest release lacks the programs, their reference is the commit that added them.
+COMPAT_BASE = $(or $(shell git log -1 --format=%h --no-renames --diff-filter=A $(RELEASED).. -- $(COMPAT)/doc.go),$(RELEASED))
 
-.PHONY: api-list
-api-list: ## regenerate the list of the exported Go API
-	@names=$$($(LAZY_GC) go run ./cmd/strandline/internal/apicheck -list .); echo "$$names" > $(API_LIST)
-
-# engine.LevelNewest is exempt, because it is defined to increase with every feature level.
-api-check: $(CACHE)/source/$(RELEASED)/go.mod ## fail if the exported Go API has changed incompatibly since RELEASED, or differs from its list
-	@changes=$$($(LAZY_GC) go run ./cmd/strandline/internal/apicheck $(<D) . | sed '/engine\.LevelNewest: value changed/d'); \
-	[ -z "$$changes" ] || { echo "Incompatible API changes since $(RELEASED):"; echo "$$changes"; exit 1; }; \
-	echo "The API is compatible with $(RELEASED)."
-	@names=$$($(LAZY_GC) go run ./cmd/strandline/internal/apicheck -list .); diff -U0 $(API_LIST) - <<<"$$names" || \
-	{ echo "The exported API differs from $(API_LIST). Unexport the new names, or run 'make api-list' to support them permanently."; exit 1; }
+compat-check: ## fail if a program that uses the documented Go API has changed since the latest release
+	@changed=$$(git diff --name-only --no-renames --diff-filter=a $(COMPAT_BASE) -- $(COMPAT) \
+		$(foreach file,doc.go $(CHANGED_PROGRAMS),':!$(COMPAT)/$(file)')); \
+	[ -z "$$changed" ] || { echo "$$changed"; \
+		echo "These programs must work as they were in $(COMPAT_BASE). Restore them, or see $(COMPAT)/doc.go."; exit 1; }
 
 $(RELEASES): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
 	cd $(<D) && $(LAZY_GC) go build -buildvcs=false -ldflags=-w -o $@ ./cmd/strandline

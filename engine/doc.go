@@ -40,8 +40,12 @@
 //
 // Names whose documentation says "Cluster only" connect the engine to package cluster. They include [Committer]
 // with its optional interfaces, [Replicas], [Replica], and the functions that examine log entries. Those marked
-// "Server only" implement features of the server. Both remain compatible, but an embedded database needs neither.
+// "Server only" implement features of the server. An embedded database needs neither.
 // DESIGN.md describes the implementation.
+//
+// # Compatibility
+//
+// Later versions keep the names that the examples and cmd/strandline/manual/embedding.md show. All others can change.
 //
 // # Failure and concurrency
 //

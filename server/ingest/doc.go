@@ -19,5 +19,5 @@
 // A batch passed to an Appender is valid only until Append returns, because later requests reuse its
 // memory. Handler is safe for concurrent use and leaves no goroutine running.
 //
-// This package is not meant for embedders.
+// Embedders may use only New and Options, as the example of package collect does.
 package ingest

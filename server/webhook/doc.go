@@ -18,5 +18,5 @@
 // A Dispatcher is safe for concurrent use. Between Start and Stop it runs one goroutine per
 // subscription with pending messages. Stop waits for them to exit.
 //
-// This package is not meant for embedders.
+// Embedders may use only Verify.
 package webhook

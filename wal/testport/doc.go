@@ -7,6 +7,4 @@
 // other ports once each.
 //
 // The package is safe for concurrent use.
-//
-// This package is not meant for embedders.
 package testport
