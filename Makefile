@@ -25,13 +25,15 @@ RELEASE_GO := go1.27.5
 RELEASED := 0e2d8045
 # The files in cmd/strandline/internal/compat that follow an upgrade step of the next release. See compat-check.
 CHANGED_PROGRAMS :=
-# Earlier releases, which only write or reject the data directories in tests. They share no cluster with this version.
-BEFORE_HOLD := 24046384
+# Earlier releases, for the tests that require a release without some feature.
+BEFORE_ROLLUPS := 6b456646
 BEFORE_JOBS := bbbf4ce2
 BEFORE_HEALTH := 5affd252
 BEFORE_RULES := fcf1f6b6
 BEFORE_ZONES := b1dddc9
-RELEASES := $(addprefix $(CACHE)/released/,$(RELEASED) $(BEFORE_HOLD) $(BEFORE_JOBS) $(BEFORE_HEALTH) $(BEFORE_RULES) $(BEFORE_ZONES))
+# $(call released,COMMITS) lists the binaries of releases.
+released = $(addprefix $(CACHE)/released/,$(1))
+RELEASES := $(call released,$(RELEASED) $(BEFORE_ROLLUPS) $(BEFORE_JOBS) $(BEFORE_HEALTH) $(BEFORE_RULES) $(BEFORE_ZONES))
 FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEED := 1
@@ -340,9 +342,10 @@ test-peers: setup $(TESTTIER) ## test with Prometheus, VictoriaMetrics and S3 se
 	$(GO_TEST) $(call packages,peers) $(call tier,peers)
 
 test-released: setup $(TESTTIER) $(RELEASES) ## test mixed clusters with the latest release, and the data of earlier ones
-	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(word 1,$(RELEASES)) -before-hold $(word 2,$(RELEASES)) \
-		-before-jobs $(word 3,$(RELEASES)) -before-health $(word 4,$(RELEASES)) -before-rules $(word 5,$(RELEASES)) \
-		-before-zones $(word 6,$(RELEASES))
+	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(call released,$(RELEASED)) \
+		-before-rollups $(call released,$(BEFORE_ROLLUPS)) -before-jobs $(call released,$(BEFORE_JOBS)) \
+		-before-health $(call released,$(BEFORE_HEALTH)) -before-rules $(call released,$(BEFORE_RULES)) \
+		-before-zones $(call released,$(BEFORE_ZONES))
 
 test-aged: $(TESTTIER) ## run every job on a store with years of churn, under a memory limit
 	$(GO_TEST) $(call packages,aged) $(call tier,aged)
@@ -352,8 +355,9 @@ test-cores: $(TESTTIER) ## run the memory and overload tests as on a host with 6
 	$(GO_TEST) -p 1 -exec 'env GOMAXPROCS=64 $(TESTTIER) cores' $(call packages,cores)
 
 # Each of these tests keeps a core busy.
-test-headroom: $(TESTTIER) $(RELEASES) ## compare reads and jobs under a memory limit with earlier releases; not part of test-integration
-	$(GO_TEST) -parallel $(JOBS) $(call packages,headroom) $(call tier,headroom) -before-jobs $(word 3,$(RELEASES)) -before-rules $(word 5,$(RELEASES))
+test-headroom: $(TESTTIER) $(call released,$(BEFORE_JOBS) $(BEFORE_RULES)) ## compare reads and jobs under a memory limit with earlier releases; not part of test-integration
+	$(GO_TEST) -parallel $(JOBS) $(call packages,headroom) $(call tier,headroom) \
+		-before-jobs $(call released,$(BEFORE_JOBS)) -before-rules $(call released,$(BEFORE_RULES))
 
 # Neither Debian nor conda-forge has the Collector. It is not optimized, because it is slow to compile.
 COLLECTOR := $(CACHE)/otelcol
@@ -378,11 +382,11 @@ manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after c
 # The namespaces have no route to the outside, and no process, mount or address outlives them.
 ISOLATED := unshare --net --mount --pid --fork --kill-child --mount-proc
 
-test-kubernetes: setup setup-kubernetes $(TESTTIER) $(CACHE)/released/$(RELEASED) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
+test-kubernetes: setup setup-kubernetes $(TESTTIER) $(call released,$(RELEASED)) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
 	@if [ ! -x $(KUBE)/bin/helm ] || ! $(ISOLATED) ip link set lo up; then \
 		echo "Skipped the Kubernetes tests: they require root, iproute2 and micromamba"; $(FAIL_IN_CI); exit; fi; \
 	$(WITH_KUBE) $(GO_TEST) -exec '$(ISOLATED) $(TESTTIER) kubernetes' $(call packages,kubernetes) -args -binary $(STRANDLINE_BINARY) \
-		-released-binary $(CACHE)/released/$(RELEASED) -released-package $(CACHE)/source/$(RELEASED)/$(PACKAGE)
+		-released-binary $(call released,$(RELEASED)) -released-package $(CACHE)/source/$(RELEASED)/$(PACKAGE)
 
 test-long: ## run the tests that need only Go but are too slow for make test, and all seeds of the cluster simulations
 	@$(MAKE) --no-print-directory test TIER=long

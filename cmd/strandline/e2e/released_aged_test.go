@@ -28,7 +28,8 @@ const (
 // TestReleasedClusterWithOldHistory upgrades a cluster of the latest release node by node and rolls it back, while it
 // receives writes. It has months of churned history from an HA pair, in the wide blocks of an earlier release. At each
 // step, all replicas must have the same hash and results, while each divides the blocks that the retention cutoff has reached.
-// Finally, the feature level is raised, which converts the rollups and prevents another rollback.
+// The upgrade from a release without shared rollups holds the feature level, so that release can still read the data. Finally,
+// the level is raised, which converts the rollups. Only the latest release then accepts the data.
 //
 //tier:released
 func TestReleasedClusterWithOldHistory(t *testing.T) {
@@ -54,7 +55,7 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 		})
 	}
 
-	c.replaceAll(t, *latest)
+	c.replaceAll(t, *beforeRollups)
 
 	// The query omits the days that will expire, but includes the rest of their blocks.
 	queriedDays := days - 5
@@ -64,6 +65,8 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 		"start": {fmt.Sprint(today.Add(-time.Duration(queriedDays) * day).Unix())}, "end": {fmt.Sprint(today.Unix())}}
 	wantHourly := seriesOf(t, c.nodes[0].base, "query_range", hourly)
 	require.Len(t, wantHourly, 1)
+
+	c.replaceAll(t, *latest)
 	l := newLedger()
 	first := time.Now().Add(-time.Hour).UnixMilli()
 	next := first
@@ -98,21 +101,31 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 	}
 	c.awaitOldestBlocks(t, 0, "still narrow", narrow)
 	c.nodes[0].terminate(t)
-	check := start(t, *latest, "check", "data", filepath.Join(c.dir, "n1"))
-	require.NoError(t, check.awaitExit(t), "%s", check.wrote())
+	for _, release := range []string{*latest, *beforeRollups} {
+		check := start(t, release, "check", "data", filepath.Join(c.dir, "n1"))
+		require.NoError(t, check.awaitExit(t), "%s", check.wrote())
+	}
 	require.NotContains(t, c.rollupVersions(t), sharedRollupsVersion)
 
 	c.launch(t, 0)
 	c.await(t, 0)
-	c.replaceAll(t, program)
+	for _, binary := range []string{*beforeRollups, program} {
+		c.replaceAll(t, binary)
+		for _, n := range c.nodes {
+			require.Equal(t, wantHourly, seriesOf(t, n.base, "query_range", hourly))
+		}
+	}
+	require.Contains(t, strand(t, "cluster", "status", "--server", c.nodes[0].base), "only an explicit action raises the level above 11")
+
 	strand(t, "feature-level", "raise", fmt.Sprint(engine.LevelSharedRollups), "--server", c.nodes[0].base)
 	awaitMaintenance(t, "converted rollups", func() bool { return slices.Equal(c.rollupVersions(t), []uint32{sharedRollupsVersion}) })
 	for _, n := range c.nodes {
 		require.Equal(t, wantHourly, seriesOf(t, n.base, "query_range", hourly))
 	}
 
+	restart(0, *latest)
 	c.nodes[0].terminate(t)
-	c.programs[0] = *latest
+	c.programs[0] = *beforeRollups
 	c.launch(t, 0)
 	rejectsNewerFormat(t, c.nodes[0].child)
 }

@@ -94,7 +94,7 @@ func writeJittered(t *testing.T, base string, n int, end time.Time) {
 func TestReleasedClusterWithHistograms(t *testing.T) {
 	t.Parallel()
 	needRelease(t, *latest)
-	c := &trio{dir: t.TempDir()}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
 	held := "n3"
 	c.more = func(name string) []string {
 		if name == held && c.programs[name[1]-'1'] == program {
@@ -103,8 +103,9 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 		return []string{"--shards=2", "--flush-interval=1s"}
 	}
 	c.holdReleased(engine.LevelHistograms - 1)
+	c.holdUpgrades(t)
 	c.place(t)
-	c.formWithHold(t)
+	c.form(t)
 	l := &histogramLoad{first: time.Now().Add(-time.Hour).Truncate(time.Second)}
 	ctx, cancel := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
@@ -183,7 +184,7 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 	require.Len(t, seriesOf(t, reference.base, "query", raw), jitteredSeries*jittered)
 	require.Equal(t, seriesOf(t, reference.base, "query", raw), seriesOf(t, bases[0], "query", raw))
 	c.nodes[2].terminate(t)
-	for _, release := range []string{*beforeZones, *beforeHold} {
+	for _, release := range []string{*beforeZones, *beforeJobs} {
 		c.programs[2] = release
 		c.launch(t, 2)
 		rejectsNewerFormat(t, c.nodes[2].child)

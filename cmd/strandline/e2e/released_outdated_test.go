@@ -9,15 +9,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestReleasedSkippedVersion upgrades one node of a cluster from 0.6.0 directly to this version. The node reports the remedy,
-// and can follow it. An old node cannot join the upgraded cluster.
+// TestReleasedSkippedVersion upgrades one node of a cluster from 0.5.0 directly to this version. The node reports the remedy,
+// and the cluster can follow it. An old node cannot join the upgraded cluster.
 //
 //tier:released
 func TestReleasedSkippedVersion(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeHold)
+	needRelease(t, *beforeJobs)
 	const remedy = "upgrade all nodes to 0.7.0 first"
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHold, *beforeHold, *beforeHold}, more: func(string) []string { return nil }}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeJobs, *beforeJobs, *beforeJobs}, more: func(string) []string { return nil }}
 	c.place(t)
 	c.form(t)
 	l := newLedger()
@@ -50,14 +50,17 @@ func TestReleasedSkippedVersion(t *testing.T) {
 	require.ErrorContains(t, write(0), "503 ")
 	await(t, "a write to the remaining quorum", func() error { return write(1) })
 
-	restart(0, *latest)
+	restart(0, *beforeJobs)
 	c.await(t, 0)
+	await(t, "a write after the rollback", func() error { return write(0) })
+
+	c.replaceAll(t, *beforeRollups)
 	c.replaceAll(t, program)
 	await(t, "a write after the upgrade", func() error { return write(0) })
 	l.check(t, c.nodes[0].base, 1000, at)
 
 	_, seed, _ := strings.Cut(strings.Split(c.peers, ",")[0], "=")
-	old := start(t, *beforeHold, serveArgs(freeAddr(t), t.TempDir(), "--cluster-node", "n4", "--cluster-listen", freeAddr(t), "--cluster-join", seed)...)
+	old := start(t, *beforeJobs, serveArgs(freeAddr(t), t.TempDir(), "--cluster-node", "n4", "--cluster-listen", freeAddr(t), "--cluster-join", seed)...)
 	require.Error(t, old.awaitExit(t))
 	require.Contains(t, string(old.wrote()), remedy)
 }

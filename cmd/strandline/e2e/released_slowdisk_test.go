@@ -13,14 +13,14 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 )
 
-// TestReleasedSlowDisk slows the disk of n1 while n3 runs the latest release. That node may not know that the disk is slow,
+// TestReleasedSlowDisk slows the disk of n1 while n3 runs 0.7.0. That node does not know that the disk is slow,
 // and must still not return the leaderships that it receives.
 //
 //tier:released
 func TestReleasedSlowDisk(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *latest)
-	c := &trio{dir: t.TempDir(), programs: [3]string{2: *latest}}
+	needRelease(t, *beforeRollups)
+	c := &trio{dir: t.TempDir(), programs: [3]string{2: *beforeRollups}}
 	c.more = func(string) []string { return []string{"--shards=8", "--flush-interval=2h", "--head-bytes=256MiB"} }
 	c.place(t)
 	c.form(t)

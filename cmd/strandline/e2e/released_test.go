@@ -19,15 +19,15 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-// The binaries of earlier releases, newest first. The Makefile specifies their commits. Only the latest one may share a
-// cluster with this version.
+// The binaries of earlier releases, newest first. The Makefile specifies their commits. Mixed clusters use the latest one,
+// unless they test a fallback for an earlier one.
 var (
-	latest       = flag.String("latest", "", "binary of the latest release")
-	beforeHold   = flag.String("before-hold", "", "binary of a release without the hold after an upgrade and feature level 11")
-	beforeJobs   = flag.String("before-jobs", "", "binary of a release without a memory budget for jobs, team IDs and feature level 10")
-	beforeHealth = flag.String("before-health", "", "binary of a release without health records, forwarding and feature level 9")
-	beforeRules  = flag.String("before-rules", "", "binary of a release without stored rules and the assignment of work")
-	beforeZones  = flag.String("before-zones", "", "binary of a release without zones, healing and the feature levels above 2")
+	latest        = flag.String("latest", "", "binary of the latest release")
+	beforeRollups = flag.String("before-rollups", "", "binary of a release without reports of slow disks, and the rollups of feature level 12")
+	beforeJobs    = flag.String("before-jobs", "", "binary of a release without a memory budget for jobs, team IDs and feature level 10")
+	beforeHealth  = flag.String("before-health", "", "binary of a release without health records, forwarding and feature level 9")
+	beforeRules   = flag.String("before-rules", "", "binary of a release without stored rules and the assignment of work")
+	beforeZones   = flag.String("before-zones", "", "binary of a release without zones, healing and the feature levels above 2")
 )
 
 // needRelease skips the test unless the binary of an earlier version was specified.
@@ -117,18 +117,8 @@ func (c *trio) replaceAll(t *testing.T, binary string) {
 	c.form(t)
 }
 
-// formWithHold bootstraps a cluster with an earlier release, and upgrades it to the latest one. Its feature level is
-// then held, also after an upgrade to this version.
-func (c *trio) formWithHold(t *testing.T) {
-	t.Helper()
-	c.holdUpgrades(t)
-	c.programs = [3]string{*beforeHold, *beforeHold, *beforeHold}
-	c.form(t)
-	c.replaceAll(t, *latest)
-}
-
-// holdUpgrades makes the hold after an upgrade to this version apply to all levels. Otherwise, it exempts those that the latest
-// release has recorded as supported, regardless of holdReleased. Call it after setting c.more.
+// holdUpgrades makes each upgrade from the latest release start a hold of the feature level. Otherwise, it starts none, because
+// the owner file records the same maximum level, regardless of holdReleased. Call it after setting c.more.
 func (c *trio) holdUpgrades(t *testing.T) {
 	more := c.more
 	previous := map[string]string{} // the last program of each node
@@ -143,13 +133,13 @@ func (c *trio) holdUpgrades(t *testing.T) {
 	}
 }
 
-// holdReleased makes the nodes of the latest release and of its predecessor support only a feature level, like a release
-// that lacks the higher ones. Call it after setting c.more.
+// holdReleased makes the nodes of the latest release support only a feature level, like a release that lacks the
+// higher ones. Call it after setting c.more.
 func (c *trio) holdReleased(level int) {
 	more := c.more
 	c.more = func(name string) []string {
 		i := int(name[1] - '1')
-		isReleased := i < len(c.programs) && (c.programs[i] == *latest || c.programs[i] == *beforeHold)
+		isReleased := i < len(c.programs) && c.programs[i] == *latest
 		if !isReleased {
 			return more(name)
 		}

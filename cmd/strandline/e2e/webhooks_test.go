@@ -112,13 +112,12 @@ func startWebhookCluster(t *testing.T, binary string) (*trio, func(token string,
 	}
 	write(t, config, text)
 	c := &trio{dir: t.TempDir(), programs: [3]string{binary, binary, binary}, more: func(string) []string { return []string{"--config", config} }}
-	c.place(t)
 	if binary == *latest {
 		c.holdReleased(engine.LevelWebhooksAndTemporality - 1)
-		c.formWithHold(t)
-	} else {
-		c.form(t)
+		c.holdUpgrades(t)
 	}
+	c.place(t)
+	c.form(t)
 	return c, func(token string, node int) rulerClient { return rulerClient{t: t, s: c.nodes[node], token: token} }
 }
 
