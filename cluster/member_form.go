@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/engine"
 )
 
 // bootstrap makes a node with a new data directory a member of a cluster.
@@ -117,6 +118,7 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 	}
 	members := map[string]string{me.Name: me.Incarnation}
 	level := b.storage.newestLevel()
+	defaults := engine.NewestDefaults(level)
 	var others []self
 	for _, name := range slices.Sorted(maps.Keys(b.opts.Peers)) {
 		switch peer, answers := unformed[name]; {
@@ -135,6 +137,7 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 			members[name] = peer.Incarnation
 			others = append(others, peer.self)
 			level = min(level, peer.Level)
+			defaults = min(defaults, peer.Defaults)
 		}
 	}
 	if waits == nil && len(without) > 0 {
@@ -145,8 +148,9 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 	}
 	if me.Restored != nil { // The backup has the record of the original store, if any.
 		level = 0
+		defaults = 0
 	}
-	return nil, b.recordMembers(members, level)
+	return nil, b.recordMembers(members, level, defaults)
 }
 
 // joinFormed joins the cluster that some peers have bootstrapped, with this node or an earlier incarnation of it.
@@ -170,7 +174,7 @@ func (b *bootstrap) joinFormed(ctx context.Context, me *self, formed []self) (wa
 		if clusterID(peer.Members) != peer.Cluster {
 			return nil, fmt.Errorf("%w: node %s reports cluster ID %s, which does not match its members", ErrIdentity, peer.Name, peer.Cluster)
 		}
-		return nil, b.recordMembers(peer.Members, peer.CreationLevel)
+		return nil, b.recordMembers(peer.Members, peer.CreationLevel, peer.CreationDefaults)
 	case !known && !peer.Grown && !slices.Contains(peer.Without, me.Name):
 		return nil, fmt.Errorf("%w: cluster %s was bootstrapped without node %s; start that node with cluster-join", ErrIdentity, peer.Cluster, me.Name)
 	}
@@ -184,12 +188,13 @@ func (b *bootstrap) joinFormed(ctx context.Context, me *self, formed []self) (wa
 	return waits, nil
 }
 
-func (b *bootstrap) recordMembers(members map[string]string, creationLevel int) error {
+func (b *bootstrap) recordMembers(members map[string]string, creationLevel, creationDefaults int) error {
 	id := clusterID(members)
 	b.opts.Logger.Info("cluster: bootstrapped", "id", id, "members", len(members))
 	return b.storage.identity.change(func(s *self) {
 		s.Cluster = id
 		s.Members = members
 		s.CreationLevel = creationLevel
+		s.CreationDefaults = creationDefaults
 	})
 }

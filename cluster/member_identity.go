@@ -47,6 +47,8 @@ type self struct {
 	// CreationLevel is the feature level that all Members supported, if they bootstrapped the cluster without data.
 	// See engine.CreationLevel.
 	CreationLevel int `json:"creationLevel,omitempty"`
+	// CreationDefaults is the generation of defaults that they all supported. See engine.CreationDefaults.
+	CreationDefaults int `json:"creationDefaults,omitempty"`
 	// Addresses are those of the nodes when this one entered.
 	Addresses map[string]string `json:"addresses,omitempty"`
 	// Grown says that the cluster began with the folder of a single node, its only one of

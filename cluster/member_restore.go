@@ -163,7 +163,7 @@ func (b *bootstrap) joinRestored(me *self, formed []self) (waits []string, _ err
 			return nil, fmt.Errorf("%w: %s %v, but node %s already belongs to cluster %s; to join that cluster, empty this directory; "+
 				"to bootstrap from the backup, stop the other nodes and restore each into an empty directory", ErrIdentity, b.opts.Dir, me.Restored, peer.Name, peer.Cluster)
 		case me.Restored.matches(peer.Restored):
-			return nil, b.recordMembers(peer.Members, 0)
+			return nil, b.recordMembers(peer.Members, 0, 0)
 		}
 		// The peer has joined since, or is of an earlier release that bootstraps without comparing the data.
 		waits = append(waits, fmt.Sprintf("a restored node (%s belongs to cluster %s, but its data directory %v)", peer.Name, peer.Cluster, peer.Restored))

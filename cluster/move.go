@@ -105,8 +105,8 @@ func (n *Node) moverOptions() mover.Options {
 
 // initialRecords returns the records that a new cluster stores together with its first map.
 func (n *Node) initialRecords() []model.Change {
-	if level := n.identity.get().CreationLevel; level > 0 {
-		return []model.Change{engine.CreationRecord(level)}
+	if me := n.identity.get(); me.CreationLevel > 0 {
+		return engine.CreationRecords(me.CreationLevel, me.CreationDefaults)
 	}
 	return nil
 }

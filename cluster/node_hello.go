@@ -19,6 +19,8 @@ type helloAnswer struct {
 	Now       int64  `json:"now,omitempty"`   // by its clock, in milliseconds
 	Level     int    `json:"level,omitempty"` // of log entries, the newest that it understands
 	Held      bool   `json:"held,omitempty"`  // max-feature-level limits Level
+	// Defaults is the node's engine.NewestDefaults. Releases before 0.9.0 omit it.
+	Defaults int `json:"defaults,omitempty"`
 	// Protocol is the node's wire.ProtocolVersion. Releases before 0.7.0 omit it.
 	Protocol uint64 `json:"protocol,omitempty"`
 	// LevelHold is set in the week after the node was upgraded.
@@ -86,6 +88,7 @@ func helloWith(ctx context.Context, l *rpc.Link, request []byte) (s helloAnswer,
 func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.storage.newestLevel(),
 		Held: n.storage.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.Report(n.name).Revision}
+	a.Defaults = engine.NewestDefaults(a.Level)
 	a.Protocol = n.protocol.Version
 	a.LevelHold = n.replicas.LevelHold()
 	a.BaseShards = n.storage.baseShards()

@@ -6,10 +6,22 @@ import (
 	"github.com/strandline-db/strandline/wal"
 )
 
-// creationKey is the record of CreationLevel. Its value is a decimal number.
-const creationKey = "creation/level"
+const (
+	// CreationPrefix is the prefix of the records on which the defaults of a store depend.
+	CreationPrefix = "creation/"
+	// creationKey is the record of CreationLevel. Its value is a decimal number.
+	creationKey = CreationPrefix + "level"
+	// defaultsKey is the record of CreationDefaults. Its value is a decimal number.
+	defaultsKey = CreationPrefix + "defaults"
+)
 
-var creationTable = recordtable.JSON[int](creationKey)
+// DefaultsLabels is the CreationDefaults of version 0.9.0, which changed the default labels of written series.
+const DefaultsLabels = 1
+
+var (
+	creationTable = recordtable.JSON[int](creationKey)
+	defaultsTable = recordtable.JSON[int](defaultsKey)
+)
 
 // CreationLevel returns the feature level that every node supported when a store was created, or LevelFirst if
 // that was not recorded. A default that would change the results of an existing store can depend on it.
@@ -29,14 +41,47 @@ func CreationRecord(level int) model.Change {
 	return change
 }
 
-// recordCreation records the CreationLevel of a standalone store that has never had a write or a record. It must
+// CreationDefaults returns the generation of defaults that every node supported when a store was created, or 0 if that
+// was not recorded. It distinguishes versions with the same feature level, and is recorded together with CreationLevel.
+//
+// Server only.
+func CreationDefaults(store model.RecordStore) int {
+	return defaultsTable.Get(store, defaultsKey).Value
+}
+
+// NewestDefaults returns the CreationDefaults that a node supports if its feature level is limited to maxLevel.
+// A limit keeps the store compatible with an older version, which would write other labels after a rollback.
+//
+// Cluster only.
+func NewestDefaults(maxLevel int) int {
+	if maxLevel < LevelSharedRollups {
+		return 0
+	}
+	return DefaultsLabels
+}
+
+// CreationRecords returns the changes that record the CreationLevel and the CreationDefaults of a new store.
+//
+// Cluster only.
+func CreationRecords(level, defaults int) []model.Change {
+	if defaults == 0 {
+		return []model.Change{CreationRecord(level)}
+	}
+
+	change, _ := defaultsTable.Put(defaultsKey, defaults) // A number cannot fail.
+	return []model.Change{CreationRecord(level), change}
+}
+
+// recordCreation records the creation of a standalone store that has never had a write or a record. It must
 // run before any write reaches the WAL.
 func (db *DB) recordCreation() error {
 	isNew := db.meta.Revision() == 0 && db.hasNoWrites()
 	if !isNew || !db.opts.RecordCreation || db.opts.Replicate != nil {
 		return nil
 	}
-	change := model.RecordChange{Changes: []model.Change{CreationRecord(db.set.MaxLevel())}}
+
+	level := db.set.MaxLevel()
+	change := model.RecordChange{Changes: CreationRecords(level, NewestDefaults(level))}
 	_, err := db.meta.ChangeRecords(0, []model.RecordChange{change})
 	return err
 }

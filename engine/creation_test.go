@@ -27,3 +27,19 @@ func TestCreationLevel(t *testing.T) {
 	require.Equal(t, LevelFirst, levelAfterOpen(existing, Options{}))
 	require.Equal(t, LevelFirst, levelAfterOpen(existing, Options{RecordCreation: true}), "an existing store")
 }
+
+func TestCreationDefaults(t *testing.T) {
+	defaultsAfterOpen := func(dir string, o Options) int {
+		o.Shards = 1
+		o.MinFreeBytes = -1
+		db, err := Open(dir, &o)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, db.Close()) }()
+		return CreationDefaults(db)
+	}
+	require.Equal(t, DefaultsLabels, defaultsAfterOpen(t.TempDir(), Options{RecordCreation: true}))
+
+	held := t.TempDir()
+	require.Zero(t, defaultsAfterOpen(held, Options{RecordCreation: true, MaxLevel: new(LevelDenseBlocks)}))
+	require.Zero(t, defaultsAfterOpen(held, Options{RecordCreation: true}), "after the limit was removed")
+}

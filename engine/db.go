@@ -368,7 +368,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.PlainStarts = !db.opts.ReadTemporality
 	o.Bucket = db.bucket
 	o.InitialLayout = func() (int, string) { return db.set.Base, db.set.PairLabel }
-	o.Levels = func() (int, int) { return db.set.Level(), CreationLevel(db) }
+	o.Levels = func() (int, int, int) { return db.set.Level(), CreationLevel(db), CreationDefaults(db) }
 	o.FlushFiles = db.opts.flushFiles(db.set.Stored)
 	o.Headroom = db.disk.Headroom()
 	o.Reclaim = db.disk.ReleaseBallast

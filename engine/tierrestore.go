@@ -60,7 +60,8 @@ type RestoredTier struct {
 // object store is only read. After an error or a crash, dir cannot be opened until the function is called again.
 //
 // The result has each window as of its last upload. The objects do not record later writes and deletes, or the
-// expiry of a window. They contain no metadata, and no records other than the CreationLevel. A shard without an object in a window counts as
+// expiry of a window. They contain no metadata, and no records other than CreationLevel and CreationDefaults.
+// A shard without an object in a window counts as
 // missing, and so does a gap between windows. The loss of the oldest or newest windows, or of the newest version
 // of an object, cannot be detected.
 func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *TierRestoreOptions) (_ *RestoredTier, err error) {
@@ -128,15 +129,21 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 func describeStore(versions []shard.Version) (level int, image *MetaImage) {
 	level = LevelObjects
 	creation := LevelFirst
+	defaults := 0
 	for _, v := range versions {
 		level = max(level, v.Meta.Origin.Level)
 		creation = max(creation, v.Meta.Origin.CreationLevel)
+		defaults = max(defaults, v.Meta.Origin.CreationDefaults)
 	}
 	if creation == LevelFirst {
 		return level, &MetaImage{}
 	}
-	record := CreationRecord(creation)
-	return level, &MetaImage{Records: []model.Record{{Key: record.Key, Value: record.Value, Rev: 1}}, Rev: 1}
+
+	image = &MetaImage{Rev: 1}
+	for _, change := range CreationRecords(creation, defaults) {
+		image.Records = append(image.Records, model.Record{Key: change.Key, Value: change.Value, Rev: image.Rev})
+	}
+	return level, image
 }
 
 // listVersions describes the tier objects of the stores, newest first.

@@ -508,15 +508,15 @@ func TestRestoreTierKeepsLevels(t *testing.T) {
 			db, err := Open("restored", o)
 			require.NoError(t, err)
 			defer func() { require.NoError(t, db.Close()) }()
-			return []int{db.set.Level(), CreationLevel(db)}
+			return []int{db.set.Level(), CreationLevel(db), CreationDefaults(db)}
 		}
-		require.Equal(t, []int{LevelObjects, LevelFirst}, restoredLevels())
+		require.Equal(t, []int{LevelObjects, LevelFirst, 0}, restoredLevels())
 
 		x.must(x.db.enableLevel(t.Context(), LevelWebhooksAndTemporality))
-		_, err := x.db.meta.ChangeRecords(0, []model.RecordChange{{Changes: []model.Change{CreationRecord(LevelVerified)}}})
+		_, err := x.db.meta.ChangeRecords(0, []model.RecordChange{{Changes: CreationRecords(LevelVerified, DefaultsLabels)}})
 		x.must(err)
 		x.add()
 		x.moveToTier()
-		require.Equal(t, []int{LevelWebhooksAndTemporality, LevelVerified}, restoredLevels())
+		require.Equal(t, []int{LevelWebhooksAndTemporality, LevelVerified, DefaultsLabels}, restoredLevels())
 	})
 }

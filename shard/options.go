@@ -35,8 +35,9 @@ type Options struct {
 	// InitialLayout returns the store's shard count before any split, and its replica label. Tier objects
 	// record them, so that a restore knows the series of a shard that has no Partition. It may be nil.
 	InitialLayout func() (shards int, pairLabel string)
-	// Levels returns the store's feature level, and that at which it was created. Tier objects record both. It may be nil.
-	Levels func() (current, creation int)
+	// Levels returns the store's feature level, and the level and the defaults with which it was created. Tier objects
+	// record them. It may be nil.
+	Levels func() (current, creation, defaults int)
 	// PlainStarts removes the temporality from the start timestamps that selections, watches and tails return.
 	PlainStarts bool
 

@@ -207,7 +207,7 @@ func (s *Shard) origin(seal uint64, key string) (o block.Origin) {
 		o.PairLabel = p.PairLabel
 	}
 	if s.opts.Levels != nil {
-		o.Level, o.CreationLevel = s.opts.Levels()
+		o.Level, o.CreationLevel, o.CreationDefaults = s.opts.Levels()
 	}
 	seals := s.Manifest().Seals
 	open := seals.find(seal)

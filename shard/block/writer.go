@@ -52,6 +52,8 @@ type Origin struct {
 	// Level is the feature level of the store, and CreationLevel that at which it was created. Older versions omit both.
 	Level         int `json:"level,omitempty"`
 	CreationLevel int `json:"creationLevel,omitempty"`
+	// CreationDefaults is the generation of defaults with which the store was created.
+	CreationDefaults int `json:"creationDefaults,omitempty"`
 }
 
 // ChunkMeta describes the contents and the location of a chunk.

@@ -12,6 +12,7 @@ var catalog = slices.Concat(tables, namespaces)
 var tables = []declaration{
 	// The engine.
 	{"creation/level", backedUp, restored, mirroredAsState},
+	{"creation/defaults", backedUp, restored, mirroredAsState},
 	{"retention-policy/", backedUp, restored, notMirrored},
 	{"retention-cutoffs", backedUp, restored, notMirrored},
 	{"retention/grace", backedUp, notRestored, notMirrored},       // The period may have ended.
@@ -73,6 +74,9 @@ var tables = []declaration{
 
 	// The server's own series. The history that they describe is in backups and on the standby too.
 	{"rules/own-series", backedUp, restored, mirroredAsState},
+
+	// The default labels that a store of an older version has adopted.
+	{"creation/adopted/", backedUp, restored, mirroredAsState},
 
 	// Drops of metrics and labels.
 	{"drops/", backedUp, restored, mirroredAsDocument},

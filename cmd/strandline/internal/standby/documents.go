@@ -31,7 +31,7 @@ const (
 
 var baseTable = recordtable.Raw[string](basePrefix)
 
-// creationKey determines the default labels of OTLP samples. Its absence must be mirrored too, because a new store has it.
+// creationKey determines the default labels of written series. Its absence must be mirrored too, because a new store has it.
 func creationKey() string { return engine.CreationRecord(0).Key }
 
 // hasDocuments reports whether any of the records is the work of a user.
@@ -158,7 +158,27 @@ func (d *documents) merge(role Role, changes []model.Change) (merged model.Recor
 			conflicts = append(conflicts, c.Key)
 		}
 	}
+
+	if role == Standby && hasKey(changes, creationKey()) {
+		merged.Changes = append(merged.Changes, d.discardOwnDefaults(changes)...)
+	}
 	return merged, conflicts
+}
+
+// discardOwnDefaults returns the deletions of the creation records that are neither from the primary nor among its changes.
+// A new standby has recorded its own defaults, and a primary of an older version does not know these keys.
+func (d *documents) discardOwnDefaults(changes []model.Change) (deletions []model.Change) {
+	for key := range d.current {
+		isOwn := strings.HasPrefix(key, engine.CreationPrefix) && d.base[key] != digestOf(d.asChange(key))
+		if isOwn && !hasKey(changes, key) {
+			deletions = append(deletions, model.Change{Key: key, Delete: true})
+		}
+	}
+	return deletions
+}
+
+func hasKey(changes []model.Change, key string) bool {
+	return slices.ContainsFunc(changes, func(c model.Change) bool { return c.Key == key })
 }
 
 // applyDocuments stores the documents of a message.

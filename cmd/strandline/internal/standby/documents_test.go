@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -130,4 +131,22 @@ func FuzzDecode(f *testing.F) {
 			_, _ = m.Deletion.matchers()
 		}
 	})
+}
+
+func TestStandbyHasTheDefaultsOfItsPrimary(t *testing.T) {
+	adopted := model.Change{Key: engine.CreationPrefix + "adopted/operator-replica", Value: []byte("false")}
+	for name, records := range map[string][]model.Change{
+		"created by 0.5.0": nil,
+		"created by 0.8.0": engine.CreationRecords(engine.LevelNewest, 0),
+		"upgraded":         append(engine.CreationRecords(engine.LevelNewest, 0), adopted),
+		"new":              engine.CreationRecords(engine.LevelNewest, engine.DefaultsLabels),
+	} {
+		primary := &recordModel{records: map[string]model.Record{}}
+		primary.apply(records...)
+		other := &recordModel{records: map[string]model.Record{}}
+		other.apply(engine.CreationRecords(engine.LevelNewest, engine.DefaultsLabels)...)
+
+		primary.send(other, Standby, 3)
+		require.ElementsMatch(t, slices.Collect(maps.Keys(primary.documents().current)), slices.Collect(maps.Keys(other.documents().current)), name)
+	}
 }
