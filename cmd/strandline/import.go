@@ -49,7 +49,7 @@ its own samples of a series, and follows the destination's labels. See "strandli
 --dry-run reads the whole source, or the newest blocks of a bucket, and compares the data with --server. If it
 cannot read from that server, it prints a note and describes only the source.`,
 		Example: `  strandline import /var/lib/prometheus
-  strandline import s3://thanos --replica-label prometheus_replica
+  strandline import s3://thanos --replica-label replica
   strandline import --from http://victoria:8428 --relabel rules.yml --dry-run
   strandline import readings.csv --timezone Europe/Berlin --dry-run
   strandline import --from http://prometheus:9090 --match '{job="node"}' --start 2025-01-01T00:00:00Z`,

@@ -130,3 +130,22 @@ note: skipped 1 cell with a missing value, such as N/A
 2 samples stored
 `, out)
 }
+
+// TestImportOperatorPair moves an HA pair from a server that stores prometheus_replica to one that renames it.
+func TestImportOperatorPair(t *testing.T) {
+	old := start(t, t.TempDir(), "--retention", "0", "--self-scrape-interval", "0", "--replica-label", "")
+	file := tempFile(t, "pair.txt", `m{prometheus_replica="a"} 100 1700000000000`+"\n"+`m{prometheus_replica="b"} 100 1700000001000`+"\n")
+	tool(t, "import", file, "--server", old.url)
+	period := []string{"--start", "1699999000", "--end", "1700001000"}
+
+	imported := start(t, t.TempDir(), "--retention", "0", "--self-scrape-interval", "0")
+	tool(t, append([]string{"import", "--from", old.url, "--server", imported.url}, period...)...)
+	copied := start(t, t.TempDir(), "--retention", "0", "--self-scrape-interval", "0")
+	tool(t, append([]string{"copy", "--server", old.url, "--to", copied.url + "/api/v1/write"}, period...)...)
+
+	for _, p := range []*process{imported, copied} {
+		_, body := p.get("/api/v1/query?query=sum(m)&time=1700000002")
+		require.Contains(t, body, `"100"`)
+		require.Contains(t, tool(t, append([]string{"compare", "--samples", "--with", old.url, "--server", p.url}, period...)...), "2 samples match")
+	}
+}

@@ -59,6 +59,9 @@ type Options struct {
 	// ExternalLabels tell this server's series from others' where they are read together: in
 	// federation and remote read. Default: none.
 	ExternalLabels func() labels.Labels
+	// RenamedReplicaLabel returns the label under which model.OperatorReplicaLabel is stored, or "" if it keeps its name.
+	// Optional.
+	RenamedReplicaLabel func(context.Context) (string, error)
 	// Gatherer has the server's own metrics. Default: none.
 	Gatherer prometheus.Gatherer
 	// Sync returns once the data is as fresh as a request wants it, a context to read it
@@ -228,6 +231,9 @@ func (o *Options) EnsureDefaults() *Options {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.RenamedReplicaLabel == nil {
+		o.RenamedReplicaLabel = func(context.Context) (string, error) { return "", nil }
 	}
 	if o.ExternalLabels == nil {
 		o.ExternalLabels = labels.EmptyLabels

@@ -178,6 +178,9 @@ func (a *API) eachSelected(ctx context.Context, q *prompb.Query, fn func(storage
 	if err != nil {
 		return badData(err)
 	}
+	if ms, err = a.withoutOperatorReplica(ctx, ms); err != nil {
+		return err
+	}
 	a.q.UsedSelectors(ms)
 	start, end := q.StartTimestampMs, q.EndTimestampMs
 	if h := q.Hints; h != nil && (h.StartMs != 0 || h.EndMs != 0) { // the range that the selector needs
@@ -210,6 +213,25 @@ func (a *API) matchersOf(list []*prompb.LabelMatcher) ([]*labels.Matcher, error)
 		}
 	}
 	return out, nil
+}
+
+// withoutOperatorReplica removes the matchers with which a Prometheus of the Operator selects its own replica, if that
+// label is renamed. It then reads the deduplicated series, because old samples are stored for only one of the replicas.
+func (a *API) withoutOperatorReplica(ctx context.Context, matchers []*labels.Matcher) ([]*labels.Matcher, error) {
+	selectsValue := func(m *labels.Matcher, name string) bool {
+		return m.Name == name && m.Type == labels.MatchEqual && m.Value != ""
+	}
+	if !slices.ContainsFunc(matchers, func(m *labels.Matcher) bool { return selectsValue(m, model.OperatorReplicaLabel) }) {
+		return matchers, nil
+	}
+	replicaLabel, err := a.opts.RenamedReplicaLabel(ctx)
+	if err != nil || replicaLabel == "" {
+		return matchers, err
+	}
+
+	return slices.DeleteFunc(matchers, func(m *labels.Matcher) bool {
+		return selectsValue(m, model.OperatorReplicaLabel) || selectsValue(m, replicaLabel)
+	}), nil
 }
 
 // withExternal adds the external labels that a series does not have itself.

@@ -25,7 +25,7 @@ type Config struct {
 	Data, Listen, LogLevel, TLSCert, TLSKey, AuditLog string
 	Hosts                                             []string
 	OTLPResourceAttributes                            []string
-	InfluxBucketLabel, InfluxValueSuffix              bool
+	InfluxValueSuffix                                 bool
 	CORSOrigin                                        *regexp.Regexp // nil: none
 	SelfAlerts                                        bool
 	Insecure                                          bool
@@ -76,8 +76,8 @@ type Config struct {
 	ShardsAuto                                                bool // Shards is a lower bound, to be raised for a large cluster
 
 	OTLP *promconfig.OTLPConfig // nil if it is not set; see OTLPTranslation
-	// OTLPIdentifyResources is nil for the value auto; see OTLPIdentity.
-	OTLPIdentifyResources *bool
+	// OTLPIdentifyResources and InfluxBucketLabel are nil for the value auto, which selects the default of the store.
+	OTLPIdentifyResources, InfluxBucketLabel *bool
 
 	WriteRelabelConfigs    []*relabel.Config
 	WriteRelabelCacheBytes int64

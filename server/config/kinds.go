@@ -90,6 +90,23 @@ func boolean(field func(*Config) *bool) setter {
 	}
 }
 
+// booleanOrAuto reads a Boolean, or auto as nil.
+func booleanOrAuto(field func(*Config) **bool) setter {
+	return func(c *Config, s string) error {
+		switch strings.ToLower(s) {
+		case "auto":
+			*field(c) = nil
+		case "true":
+			*field(c) = new(true)
+		case "false":
+			*field(c) = new(false)
+		default:
+			return fmt.Errorf("%q is not true, false or auto", s)
+		}
+		return nil
+	}
+}
+
 // duration reads Prometheus' durations: 15s, 1h30m, 7d, 1y. 0 only if it means something.
 func duration(field func(*Config) *time.Duration, mayBeZero bool) setter {
 	return func(c *Config, s string) error {

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/prometheus/otlptranslator"
 	promconfig "github.com/prometheus/prometheus/config"
@@ -67,33 +66,13 @@ func (c *Config) OTLPTranslation() promconfig.OTLPConfig {
 	return o
 }
 
-// otlpIdentifyResources reads the setting otlp-identify-resources.
-func otlpIdentifyResources(c *Config, s string) error {
-	switch strings.ToLower(s) {
-	case "auto":
-		c.OTLPIdentifyResources = nil
-	case "true":
-		c.OTLPIdentifyResources = new(true)
-	case "false":
-		c.OTLPIdentifyResources = new(false)
-	default:
-		return fmt.Errorf("%q is not true, false or auto", s)
-	}
-	return nil
-}
-
-// OTLPIdentity reports whether the attributes that identify a resource are promoted. If ok is false, the settings
-// leave that to the default of the store. An otlp section has the same meaning as in Prometheus, which promotes none.
-func (c *Config) OTLPIdentity() (identify, ok bool) {
-	if c.OTLPIdentifyResources != nil {
-		return *c.OTLPIdentifyResources, true
-	}
-	return false, c.OTLP != nil
-}
-
+// sharedOTLPIdentity reports auto with an otlp section as false, because the nodes of version 0.8.0 do.
 func (c *Config) sharedOTLPIdentity() SharedValue {
-	if identify, ok := c.OTLPIdentity(); ok {
-		return sharedScalar(identify)
+	switch {
+	case c.OTLPIdentifyResources != nil:
+		return sharedScalar(*c.OTLPIdentifyResources)
+	case c.OTLP != nil:
+		return sharedScalar(false)
 	}
 	return sharedScalar("auto")
 }

@@ -59,7 +59,7 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"otlp":                     sharedOTLP(c.otlpOrDefault()),
 		"otlp-resource-attributes": sharedSet(c.OTLPResourceAttributes),
 		"otlp-identify-resources":  c.sharedOTLPIdentity(),
-		"influx-bucket-label":      sharedScalar(c.InfluxBucketLabel),
+		"influx-bucket-label":      sharedScalar(c.InfluxBucketLabel != nil && *c.InfluxBucketLabel), // Version 0.8.0 has no auto.
 		"influx-value-suffix":      sharedScalar(c.InfluxValueSuffix),
 		"self-scrape-interval":     sharedDuration(c.SelfScrapeInterval),
 		"scrape":                   leaderTask(sharedSet(c.ScrapeTargets), len(c.ScrapeTargets) > 0),

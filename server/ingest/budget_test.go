@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,7 +14,6 @@ import (
 	"github.com/golang/snappy"
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
-	"github.com/prometheus/client_golang/prometheus/testutil"
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
@@ -246,25 +244,6 @@ func TestInfluxLabels(t *testing.T) {
 			require.Equal(t, []int64{1700000000000}, s.batches[0].T)
 		}
 	}
-}
-
-func TestOverwrittenSamplesAreCounted(t *testing.T) {
-	var log bytes.Buffer
-	h := newHandler(t, &recorder{}, &Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	for _, c := range []struct {
-		uri, body string
-		total     float64
-	}{
-		{"/write", "a value=1 1000001\na value=1 2000001\nb value=1 1000002\na value=1 1000001\nc value=1\nc value=2\n", 0},
-		{"/write?db=other", "a value=1 1000002\n", 0},
-		{"/write", "a value=1 1000002\n", 1},
-		{"/write?precision=us", numbered(1000, "k6 value=1 5000%03[1]d\nk7 value=1 %[1]d000\n"), 1000},
-	} {
-		code, text := send(h, c.uri, c.body)
-		require.Equal(t, 204, code, text)
-		require.Equal(t, c.total, testutil.ToFloat64(h.metrics.overwritten))
-	}
-	require.Equal(t, 1, strings.Count(log.String(), "add a tag"), log.String())
 }
 
 func FuzzZstdWindow(f *testing.F) {

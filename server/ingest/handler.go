@@ -64,6 +64,7 @@ type Handler struct {
 	metrics    *metrics
 	refusals   *refusals
 	overwrites *overwrites
+	buckets    *overwrites // has the bucket and the value of InfluxDB points; see pointCheck
 	senders    *senders
 	seed       maphash.Seed // for series keys
 	relabeler  *relabeler.Relabeler
@@ -126,6 +127,7 @@ func New(a Appender, o *Options) (*Handler, error) {
 	}
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
 	h.overwrites = newOverwrites(h.o.Logger, h.metrics.overwritten)
+	h.buckets = newOverwrites(nil, nil)
 	h.senders = newSenders(h.o.Logger)
 	h.shared = newSharedTable()
 	h.admission = newAdmission(&h.o, h.metrics.inFlight)
@@ -140,9 +142,6 @@ func (h *Handler) SetRelabeling(rules []*relabel.Config, cacheBytes int64) {
 	h.relabeler.Set(rules, cacheBytes)
 	h.dropper.Set(nil, cacheBytes/8)
 }
-
-// KeyAfterRelabeling returns the key under which Append stores a series, or nil if the series is dropped.
-func (h *Handler) KeyAfterRelabeling(key []byte) []byte { return h.relabeler.Key(key) }
 
 // isHealthCheck reports whether a request is the GET with which Vector checks its endpoint. Other clients must not get
 // 200 for a GET: a redirect turns their POST into one, and they would take the status for a successful write.
@@ -245,7 +244,7 @@ func statusOf(err error) int {
 	switch {
 	case errors.Is(err, ErrUnsupported):
 		return fasthttp.StatusUnsupportedMediaType
-	case errors.Is(err, ErrForwardingUnchecked):
+	case errors.Is(err, ErrForwardingUnchecked), errors.Is(err, errSharedBuckets):
 		return fasthttp.StatusServiceUnavailable
 	case errors.Is(err, ErrForwardingLoop):
 		return fasthttp.StatusLoopDetected

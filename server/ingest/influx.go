@@ -70,8 +70,7 @@ type lineParser struct {
 	naming    InfluxNaming
 	plausible secondsRange
 	out       *textBatch
-	// truncated, if not nil, is called for each sample whose timestamp is finer than milliseconds.
-	truncated func(key []byte, ms, nanoseconds int64)
+	check     *pointCheck // nil if overwritten points are not detected
 	// ignored, if not nil, is called with the name of each string field.
 	ignored func(field []byte)
 
@@ -215,8 +214,8 @@ func (p *lineParser) addPoint() error {
 		p.out.key, start = p.template.appendKey(p.out.key[:0], p.suffixes[start:f.suffixEnd]), f.suffixEnd
 		ok, err := p.out.beginKey()
 		if ok {
-			if p.precise && p.truncated != nil {
-				p.truncated(p.out.key, p.ms, p.nanoseconds)
+			if err := p.checkSample(f.value); err != nil {
+				return err
 			}
 			p.out.d.add(p.ms, math.Float64bits(f.value), 0)
 			err = p.out.end()
@@ -226,6 +225,14 @@ func (p *lineParser) addPoint() error {
 		}
 	}
 	return nil
+}
+
+// checkSample passes a field of the current point to p.check.
+func (p *lineParser) checkSample(value float64) error {
+	if p.check == nil {
+		return nil
+	}
+	return p.check.add(influxSample{key: p.out.key, ms: p.ms, nanoseconds: p.nanoseconds, precise: p.precise, value: value})
 }
 
 // keyTemplate builds the keys of a point's fields, which differ only in the metric name. Consecutive

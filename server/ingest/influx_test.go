@@ -34,15 +34,16 @@ func TestInfluxNaming(t *testing.T) {
 	for naming, want := range map[InfluxNaming][]string{
 		{}:                  {`{__name__="W", db="d"}`, `{__name__="W_max", db="d"}`, `{__name__="V", bucket="own", db="d"}`},
 		{ValueSuffix: true}: {`{__name__="W_value", db="d"}`, `{__name__="W_max", db="d"}`, `{__name__="V_value", bucket="own", db="d"}`},
+		{PolicyLabel: true}: {`{__name__="W", db="d", rp="r"}`, `{__name__="W_max", db="d", rp="r"}`, `{__name__="V", bucket="own", db="d", rp="r"}`},
 		{BucketLabel: true}: {`{__name__="W", bucket="b", db="d"}`, `{__name__="W_max", bucket="b", db="d"}`, `{__name__="V", bucket="own", db="d"}`},
 	} {
 		server, client := &recorder{}, &recorder{}
-		res := call(t, newHandler(t, server, &Options{Influx: naming}), "POST /api/v2/write?bucket=b&db=d", body)
+		res := call(t, newHandler(t, server, &Options{Naming: fixedNaming{influx: naming}}), "POST /api/v2/write?bucket=b&db=d&rp=r", body)
 		require.Equal(t, 204, res.StatusCode())
 		require.Equal(t, want, server.series())
 
 		reported := ParseInfluxNaming(string(res.Header.Peek(HeaderInfluxNaming)))
-		require.NoError(t, ParseInflux(strings.NewReader(body), TextOptions{DB: "d", Bucket: "b"}, reported, func(b *model.Batch) error {
+		require.NoError(t, ParseInflux(strings.NewReader(body), TextOptions{DB: "d", Bucket: "b", Policy: "r"}, reported, func(b *model.Batch) error {
 			_, err := client.Append(t.Context(), b)
 			return err
 		}))

@@ -27,7 +27,7 @@ type Options struct {
 	// SpareMemory is the free memory outside Memory, for one large request at a time. Optional.
 	SpareMemory    SpareMemory
 	RequestTimeout time.Duration         // for storing; default 30 s
-	Influx         InfluxNaming          // how line protocol is mapped to series
+	Naming         Naming                // default: the zero InfluxNaming, and no label is renamed
 	Logger         *slog.Logger          // nil: discard
 	Registerer     prometheus.Registerer // nil: metrics are not exposed
 	// AwaitDrops makes writes wait for the first call of SetDrops, so that none bypasses the drops at startup.
@@ -49,6 +49,28 @@ type Options struct {
 	// Clock supplies the timestamp of samples that have none. Default: the system clock.
 	Clock clock.Clock
 }
+
+// Naming supplies the rules for labels that depend on the store. Its methods are called concurrently, and their errors
+// fail the write.
+type Naming interface {
+	// Influx returns how line protocol is mapped to series.
+	Influx(context.Context) (InfluxNaming, error)
+	// DecideReplicaLabel returns the label under which model.OperatorReplicaLabel is stored, or "" if it keeps its name.
+	// It is called before a batch with that label is stored.
+	DecideReplicaLabel(context.Context) (string, error)
+	// ReplicaLabel is like DecideReplicaLabel, but does not wait. It returns "" if there is no decision yet.
+	ReplicaLabel() string
+}
+
+// fixedNaming is a Naming that does not depend on the store.
+type fixedNaming struct {
+	influx       InfluxNaming
+	replicaLabel string
+}
+
+func (n fixedNaming) Influx(context.Context) (InfluxNaming, error)       { return n.influx, nil }
+func (n fixedNaming) DecideReplicaLabel(context.Context) (string, error) { return n.replicaLabel, nil }
+func (n fixedNaming) ReplicaLabel() string                               { return n.replicaLabel }
 
 // Gate lets a server reject all writes, except those of Handler.HandleCopy.
 type Gate interface {
@@ -77,6 +99,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.RequestTimeout == 0 {
 		o.RequestTimeout = 30 * time.Second
+	}
+	if o.Naming == nil {
+		o.Naming = fixedNaming{}
 	}
 	if o.Clock == nil {
 		o.Clock = clock.Real{}

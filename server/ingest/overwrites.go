@@ -75,15 +75,9 @@ func (r *Request) SampleID(key []byte, t int64) (SampleID, error) {
 	return SampleID{maphash.Bytes(r.h.seed, key), t}, nil
 }
 
-// Overwrites records a sample, and reports whether it replaces a recent one with another fingerprint.
-// The fingerprint must distinguish the sample from others with its ID, and must be the same in a retry.
-// An overwrite is counted and logged, with the text that series returns.
-func (r *Request) Overwrites(id SampleID, fingerprint uint64, series func() string) bool {
-	return len(r.Overwriting([]SampleID{id}, []uint64{fingerprint}, func(int) string { return series() })) > 0
-}
-
-// Overwriting is Overwrites for several samples, each with its fingerprint. It returns the indexes of those that replace
-// another sample. Other requests wait for it, so pass at most a few hundred samples.
+// Overwriting records samples, and returns the indexes of those that replace a recent one with another fingerprint.
+// A fingerprint must distinguish the sample from others with its ID, and must be the same in a retry. Overwrites are
+// counted and logged, with the text that series returns. Other requests wait, so pass at most a few hundred samples.
 func (r *Request) Overwriting(ids []SampleID, fingerprints []uint64, series func(i int) string) []int {
 	o := r.h.overwrites
 	found := o.record(ids, fingerprints)
@@ -101,13 +95,11 @@ func (r *Request) Overwriting(ids []SampleID, fingerprints []uint64, series func
 func (o *overwrites) record(ids []SampleID, fingerprints []uint64) (overwriting []int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.mu.current == nil {
-		o.mu.current = new(fingerprintTable)
-		o.mu.previous = new(fingerprintTable)
-	}
+
+	o.allocateLocked()
 	o.mu.hashes = o.mu.hashes[:0]
 	for _, id := range ids {
-		o.mu.hashes = append(o.mu.hashes, max(1, maphash.Comparable(o.seed, id)))
+		o.mu.hashes = append(o.mu.hashes, o.hash(id))
 	}
 	var prefetched uint64
 	for _, hash := range o.mu.hashes { // No branch depends on these loads, so their cache misses overlap.
@@ -120,6 +112,43 @@ func (o *overwrites) record(ids []SampleID, fingerprints []uint64) (overwriting 
 		}
 	}
 	return overwriting
+}
+
+// replace records one sample. If it replaces a recent one with another fingerprint, it returns that fingerprint.
+func (o *overwrites) replace(id SampleID, fingerprint uint64) (previous uint64, replaces bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	o.allocateLocked()
+	last := o.swapLocked(o.hash(id), fingerprint)
+	return last.fingerprint, last.hash != 0 && last.fingerprint != fingerprint
+}
+
+// claim records the owner and the value of a sample. It returns false if another owner has recently recorded
+// another value. The first owner keeps the sample, so that a retry has the same result.
+func (o *overwrites) claim(id SampleID, owner, value uint32) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	o.allocateLocked()
+	hash := o.hash(id)
+	last := o.swapLocked(hash, uint64(owner)<<32|uint64(value))
+	if last.hash == 0 || uint32(last.fingerprint>>32) == owner {
+		return true
+	}
+
+	o.swapLocked(hash, last.fingerprint)
+	return uint32(last.fingerprint) == value
+}
+
+// hash never returns 0, which marks an empty slot.
+func (o *overwrites) hash(id SampleID) uint64 { return max(1, maphash.Comparable(o.seed, id)) }
+
+func (o *overwrites) allocateLocked() {
+	if o.mu.current == nil {
+		o.mu.current = new(fingerprintTable)
+		o.mu.previous = new(fingerprintTable)
+	}
 }
 
 // swapLocked records the fingerprint of a sample, and returns the previous record, which may be empty.

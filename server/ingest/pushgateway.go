@@ -120,7 +120,7 @@ func (r *Request) storePush(req *fasthttp.Request, p *textParams) error {
 		}
 		kind, params, _ := mime.ParseMediaType(string(req.Header.ContentType())) // Scripts send text with any type.
 		if kind != "application/vnd.google.protobuf" {
-			return r.parseText(req.Body(), p.TextOptions, out)
+			return r.parseText(req.Body(), p, out)
 		}
 		if params["proto"] != "io.prometheus.client.MetricFamily" || params["encoding"] != "delimited" {
 			return fmt.Errorf("%w: protobuf requires proto=io.prometheus.client.MetricFamily and encoding=delimited", ErrUnsupported)

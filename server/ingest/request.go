@@ -42,6 +42,7 @@ type Request struct {
 	dropped       relabeler.Dropped
 	replaced      int   // estimates
 	relabelMemory int64 // reserved for relabeling one batch
+	replicaMemory int64 // reserved for renaming the replica label in one batch
 	stringFields  int   // of line protocol
 
 	rejectedExemplars int
@@ -116,6 +117,8 @@ func (h *Handler) serveAdmitted(rc *fasthttp.RequestCtx, isText bool, handle fun
 	err = handle(r)
 	if r.isPartial(err) {
 		writeoutcome.Set(rc, writeoutcome.Partial)
+	} else if errors.Is(err, errSharedBuckets) {
+		writeoutcome.Set(rc, writeoutcome.OtherBucket)
 	}
 	return err
 }

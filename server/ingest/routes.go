@@ -76,12 +76,12 @@ func (h *Handler) influxRoutes() []routing.Route {
 		}
 	}
 	return declare(
-		write(influxhttp.PathWrite, "db precision", "Ingest line protocol (InfluxDB 1 API)"),
+		write(influxhttp.PathWrite, "db rp precision", "Ingest line protocol (InfluxDB 1 API)"),
 		write(influxhttp.PathWrite2, "bucket precision", "Ingest line protocol (InfluxDB 2 API)"),
 		statement([]string{"POST"}, influxhttp.PathQuery,
 			"Accept CREATE DATABASE and SHOW DATABASES from InfluxDB clients. GET is also accepted if the URL has the parameter q"),
 		write(influxhttp.PathWrite3, "db precision accept_partial", "Ingest line protocol (InfluxDB 3 API). The default precision is auto"),
-		write(influxhttp.Prefix+influxhttp.PathWrite, "db precision", "Alias of /write, as in VictoriaMetrics. The default precision is auto"),
+		write(influxhttp.Prefix+influxhttp.PathWrite, "db rp precision", "Alias of /write, as in VictoriaMetrics. The default precision is auto"),
 		write(influxhttp.Prefix+influxhttp.PathWrite2, "bucket precision", "Alias of /api/v2/write, as in VictoriaMetrics. The default precision is auto"),
 		statement([]string{"GET", "POST"}, influxhttp.Prefix+influxhttp.PathQuery, "Alias of /query, as in VictoriaMetrics"),
 	)

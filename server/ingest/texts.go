@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"maps"
 	"slices"
@@ -28,7 +27,6 @@ const (
 // writeLineProtocol serves the write paths of InfluxDB.
 func (h *Handler) writeLineProtocol(ctx *fasthttp.RequestCtx) {
 	h.writeText(ctx, false)
-	ctx.Response.Header.Set(HeaderInfluxNaming, h.o.Influx.header())
 }
 
 // importText serves the import paths.
@@ -52,7 +50,12 @@ func (h *Handler) writeText(ctx *fasthttp.RequestCtx, isImport bool) {
 				r.appender = h.o.ImportAppender
 				r.source = notLive
 			}
-			return r.storeText(ctx.PostBody(), params)
+
+			err := r.storeText(ctx.PostBody(), params)
+			if params.hasNaming {
+				ctx.Response.Header.Set(HeaderInfluxNaming, params.naming.header())
+			}
+			return err
 		})
 	}
 	h.conclude(ctx, protocolText, err)
@@ -63,10 +66,18 @@ type TextOptions struct {
 	Format           Format        // empty: detect it with Guess
 	Precision        time.Duration // unit of timestamps in line protocol; default nanoseconds
 	DefaultTimestamp int64         // in milliseconds, for samples without a timestamp
-	// DB and Bucket are the InfluxDB database and bucket. DB becomes the label db, and Bucket becomes
-	// the label bucket if InfluxNaming.BucketLabel is set. A tag of the same name takes precedence,
-	// because it may be all that distinguishes two series.
-	DB, Bucket string
+	// DB, Bucket and Policy are the InfluxDB database, bucket and retention policy. DB becomes the label db, and
+	// the others become labels as InfluxNaming specifies. A tag of the same name takes precedence, because it
+	// may be all that distinguishes two series.
+	DB, Bucket, Policy string
+}
+
+// namedPolicy returns the retention policy, or "" if it is InfluxDB's default one, which most clients omit.
+func (o *TextOptions) namedPolicy() string {
+	if o.Policy == "autogen" || o.Policy == "default" {
+		return ""
+	}
+	return o.Policy
 }
 
 // extraLabels returns the labels to add to every series, sorted by name.
@@ -77,6 +88,9 @@ func (o *TextOptions) extraLabels(naming InfluxNaming, overrides map[string]stri
 	}
 	if o.Bucket != "" && naming.BucketLabel {
 		extra["bucket"] = extraLabel{Label: labels.Label{Name: "bucket", Value: o.Bucket}}
+	}
+	if policy := o.namedPolicy(); policy != "" && naming.PolicyLabel {
+		extra["rp"] = extraLabel{Label: labels.Label{Name: "rp", Value: policy}}
 	}
 	for name, value := range overrides {
 		extra[name] = extraLabel{labels.Label{Name: name, Value: value}, true}
@@ -89,6 +103,9 @@ type textParams struct {
 	TextOptions
 	overrides map[string]string // labels that replace those of every series
 	validate  bool              // store nothing if a line of line protocol is invalid
+
+	naming    InfluxNaming // set by loadNaming
+	hasNaming bool
 }
 
 func textParamsOf(ctx *fasthttp.RequestCtx, now time.Time) (*textParams, error) {
@@ -127,8 +144,10 @@ func (p *textParams) set(name, value string) (err error) {
 		p.DB = value
 	case "bucket":
 		p.Bucket = value
+	case "rp":
+		p.Policy = value
 	case "u", "p": // The server has already checked the credentials.
-	case "rp", "consistency", "org", "orgID", "no_sync", "_": // These have no effect.
+	case "consistency", "org", "orgID", "no_sync", "_": // These have no effect.
 	case "extra_label": // See extraLabelsOf.
 	case "format":
 		p.Format = Format(strings.ToLower(value))
@@ -150,16 +169,29 @@ func (r *Request) StoreText(body []byte, o TextOptions) error {
 
 func (r *Request) storeText(body []byte, p *textParams) error {
 	if p.validate && p.Format == LineProtocol {
-		if err := r.validateLines(body, p.TextOptions); err != nil {
+		if err := r.loadNaming(p); err != nil {
+			return err
+		}
+		if err := r.validateLines(body, p); err != nil {
 			return fmt.Errorf("nothing was stored because accept_partial is false: %w", err)
 		}
 	}
-	return r.storeParsed(p, func(out *textBatch) error { return r.parseText(body, p.TextOptions, out) })
+	return r.storeParsed(p, func(out *textBatch) error { return r.parseText(body, p, out) })
+}
+
+// loadNaming sets p.naming if the text needs it. Only such a request waits for the defaults of the store.
+func (r *Request) loadNaming(p *textParams) (err error) {
+	if p.Format != LineProtocol && p.Bucket == "" {
+		return nil
+	}
+	p.naming, err = r.h.o.Naming.Influx(r.Context())
+	p.hasNaming = err == nil
+	return err
 }
 
 // validateLines parses line protocol without storing it. It has its own budget, so that the body is
 // not charged twice.
-func (r *Request) validateLines(body []byte, o TextOptions) error {
+func (r *Request) validateLines(body []byte, p *textParams) error {
 	trial, out := r.h.newRequest(r.Context(), body), newTextBatch(func(*model.Batch) error { return nil })
 	defer trial.budget.release()
 	in, err := trial.openText(body)
@@ -167,14 +199,20 @@ func (r *Request) validateLines(body []byte, o TextOptions) error {
 		return err
 	}
 	out.budget = &trial.budget
-	return newLineParser(o, r.h.o.Influx, out).parse(in)
+	return newLineParser(p.TextOptions, p.naming, out).parse(in)
 }
 
 // storeParsed stores the samples that parse adds to a batch, within the limits of the request.
 func (r *Request) storeParsed(p *textParams, parse func(*textBatch) error) error {
+	if err := r.loadNaming(p); err != nil {
+		return err
+	}
+
 	r.assignedTimestamp = p.DefaultTimestamp
 	out := newTextBatch(r.store)
-	out.budget, out.extra, out.reject = &r.budget, p.extraLabels(r.h.o.Influx, p.overrides), r.Reject
+	out.budget = &r.budget
+	out.extra = p.extraLabels(p.naming, p.overrides)
+	out.reject = r.Reject
 	if len(p.overrides) > 0 || p.Format == LineProtocol {
 		out.collisions = &collisions{seed: r.h.seed, seen: map[uint64]seriesRange{}}
 	}
@@ -185,7 +223,8 @@ func (r *Request) storeParsed(p *textParams, parse func(*textBatch) error) error
 	return errors.Join(err, r.rejections())
 }
 
-func (r *Request) parseText(body []byte, o TextOptions, out *textBatch) error {
+func (r *Request) parseText(body []byte, p *textParams, out *textBatch) error {
+	o := p.TextOptions
 	in, err := r.openText(body)
 	if err != nil {
 		return err
@@ -207,14 +246,14 @@ func (r *Request) parseText(body []byte, o TextOptions, out *textBatch) error {
 		}
 		return err
 	}
-	parser := newLineParser(o, r.h.o.Influx, out)
-	parser.truncated = func(key []byte, ms, exact int64) {
-		if key = r.afterRules.policy.Key(key); key != nil {
-			r.Overwrites(SampleID{maphash.Bytes(r.h.seed, key), ms}, uint64(exact), func() string { return keyText(key) })
-		}
-	}
+
+	parser := newLineParser(o, p.naming, out)
+	parser.check = newPointCheck(r, &o, p.naming)
 	parser.ignored = r.ignoreStringField
-	return parser.parse(in)
+	if err = parser.parse(in); err != nil && !errors.Is(err, ErrMalformed) {
+		return err
+	}
+	return errors.Join(parser.check.report(), err)
 }
 
 // ignoreStringField reports a string field. It is not an error, because Telegraf sends some by default.

@@ -53,6 +53,9 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 		return res, err
 	}
 	w.apply(relabeled)
+	if err := r.renameReplicas(ctx, w); err != nil { // replica.go
+		return res, err
+	}
 
 	// 5. The client's scope (scope.go).
 	if err := r.enforce(w, &r.afterRules); err != nil {

@@ -203,6 +203,7 @@ func (in *instance) serve(ctx context.Context) error {
 			defaultsChanged, stopWatch = store.watchDefaults()
 			defer stopWatch()
 			defer wiring.Background(func(ctx context.Context) { defaultsKnown <- store.awaitDefaults(ctx) })()
+			defer wiring.Background(func(ctx context.Context) { in.front.keepResourceIdentity(ctx, in.env.cfg) })()
 		case err := <-defaultsKnown:
 			if err != nil {
 				continue

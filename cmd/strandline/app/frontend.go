@@ -30,8 +30,6 @@ type frontend struct {
 	otlp      *otlp.Handler
 	loops     forward.LoopGuard
 	gate      writeGate
-
-	identityDefault *identityDefault
 }
 
 // listen creates the HTTP server and starts serving.
@@ -127,7 +125,6 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) error {
 	err := f.StartIngest(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), SpareMemory: spareMemory{env.pool, env.memory().bodies},
 		ForwardChecker: &f.loops, Gate: &f.gate, AcceptFuture: env.cfg.HasMaxFuture(),
-		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {
 		return err
@@ -141,7 +138,6 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) error {
 	f.Drops.Require(requiredLabels(env.cfg, env.cfg))
 
 	f.otlp = otlp.New(f.Ingest, nil)
-	f.identityDefault = &identityDefault{db: db, clustered: env.cfg.ClusterNode != ""}
 	f.configureOTLP(env.cfg)
 	return f.MountWrites(db)
 }

@@ -2,48 +2,42 @@ package app
 
 import (
 	"context"
-	"fmt"
-	"sync/atomic"
-	"time"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/config"
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// creationLevelWait is how long a write waits for the records of a node that is starting.
-const creationLevelWait = 10 * time.Second
-
-// identityDefault is the store's default for otlp-identify-resources. It is safe for concurrent use.
-type identityDefault struct {
-	db        *engine.Starting
-	clustered bool
-	known     atomic.Pointer[bool]
-}
-
-// get waits until the default is known. A guess would store samples under the wrong labels.
-func (d *identityDefault) get(ctx context.Context) (bool, error) {
-	if known := d.known.Load(); known != nil {
-		return *known, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, creationLevelWait)
-	defer cancel()
-	store, err := d.db.Records(ctx)
-	if err == nil && d.clustered {
-		err = awaitClusterMap(ctx, store)
-	}
-	if err != nil {
-		return false, fmt.Errorf("%w: the node is starting, and has not loaded the default of otlp-identify-resources yet", model.ErrOverloaded)
-	}
-	identify := hasNewDefaults(store)
-	d.known.Store(&identify)
-	return identify, nil
-}
-
 func (f *frontend) configureOTLP(c *config.Config) {
-	identify := f.identityDefault.get
-	if setting, ok := c.OTLPIdentity(); ok {
-		identify = func(context.Context) (bool, error) { return setting, nil }
+	f.otlp.ConfigureWithIdentity(c.OTLPTranslation(), func(ctx context.Context) (bool, error) {
+		if c.OTLPIdentifyResources != nil {
+			return *c.OTLPIdentifyResources, nil
+		}
+
+		defaults, err := f.Labels.Defaults(ctx)
+		if err != nil {
+			return false, err
+		}
+		return identifiesResources(defaults, c), nil
+	})
+}
+
+// identifiesResources returns the value of otlp-identify-resources: auto. Versions 0.6.0 to 0.8.0 disabled it if there was an
+// otlp section, and the series of such a store must keep their labels.
+func identifiesResources(defaults *wiring.LabelDefaults, c *config.Config) bool {
+	return defaults.IdentifiesResources || defaults.CreationLevel >= newDefaultsLevel && c.OTLP == nil
+}
+
+// keepResourceIdentity records that an older store identifies resources by default with the settings c, so that an
+// otlp section that is added later does not disable that. It retries until ctx is canceled.
+func (f *frontend) keepResourceIdentity(ctx context.Context, c *config.Config) {
+	for c.OTLPIdentifyResources == nil {
+		defaults, err := f.Labels.Defaults(ctx)
+		if err == nil && !defaults.IdentifiesResources && identifiesResources(defaults, c) {
+			err = f.Labels.AdoptResourceIdentity(ctx)
+		}
+		if err == nil || !clock.Sleep(ctx, clock.Real{}, recordRetryInterval) {
+			return
+		}
 	}
-	f.otlp.ConfigureWithIdentity(c.OTLPTranslation(), identify)
 }

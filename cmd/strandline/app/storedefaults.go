@@ -65,7 +65,7 @@ func warnAboutOldDefaults(log *slog.Logger, store model.RecordStore, c *config.C
 		return
 	}
 	const problem = "this store permanently keeps the defaults of version 0.5.0, because max-feature-level or an older node limited its feature level when it was created; "
-	if _, isSet := c.OTLPIdentity(); !isSet {
+	if c.OTLPIdentifyResources == nil {
 		log.Warn(problem + "set otlp-identify-resources to true to keep the series of different OpenTelemetry resources separate, or to false to keep their current labels")
 	}
 	if len(c.Kafka.Brokers) > 0 && !c.IsSet("kafka-group") {

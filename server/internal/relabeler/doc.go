@@ -11,6 +11,8 @@
 //
 // A Policy sets the labels that a request specifies, and rejects the series outside its scope.
 //
+// RenameReplicas stores the replica label of the Prometheus Operator under another name.
+//
 // A Relabeler is safe for concurrent use. It does not change or retain the batches that it receives,
 // and starts no goroutines.
 package relabeler

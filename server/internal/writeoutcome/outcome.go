@@ -23,6 +23,7 @@ const (
 	Deferred    Outcome = "deferred" // an import must wait for a flush, which is normal
 	Unavailable Outcome = "unavailable"
 	Failed      Outcome = "failed"
+	OtherBucket Outcome = "other_bucket" // a point would overwrite one of another InfluxDB bucket
 )
 
 // explanation describes an outcome that the sender or its settings have caused. It returns "" for all others.
@@ -30,6 +31,8 @@ func (o Outcome) explanation() string {
 	switch o {
 	case Partial:
 		return "some series or lines are rejected"
+	case OtherBucket:
+		return "its points would overwrite those of another InfluxDB bucket or retention policy; see influx-bucket-label"
 	case Unauthorized:
 		return "the credentials are missing, invalid, expired or removed"
 	case Forbidden:

@@ -49,6 +49,12 @@ func CompareSamples(ctx context.Context, console Console, o CompareOptions) erro
 func (c *comparer) compareSamples(ctx context.Context, here, there *sampleSource) (*samplediff.Comparison, error) {
 	dropExternalLabels(here)
 	dropExternalLabels(there)
+	if !slices.Contains(c.IgnoreLabels, model.OperatorReplicaLabel) {
+		if _, err := alignOperatorReplicas(ctx, there, here); err != nil {
+			return nil, err
+		}
+	}
+
 	ranges := there.Ranges()
 	if !c.IgnoreExtraSeries {
 		ranges = append(ranges, here.Ranges()...)

@@ -54,7 +54,7 @@ func (c copier) run(ctx context.Context, console Console) error {
 		return err
 	}
 	o := samplediff.CopyOptions{
-		Options: samplediff.Options{Ranges: source.Ranges(), Tolerance: c.Tolerance, VaryingLabels: slices.Concat(c.IgnoreLabels, source.varyingLabels())},
+		Options: samplediff.Options{Ranges: source.Ranges(), Tolerance: c.Tolerance},
 		Source:  source, VerifyWait: c.VerifyWait, ReplicaLabel: source.replicaLabel,
 	}
 	var destination *sampleSource
@@ -64,11 +64,13 @@ func (c copier) run(ctx context.Context, console Console) error {
 		}
 		o.Destination = new(diffServer(destination, c.IgnoreLabels, nil))
 		o.IsOwn = c.ownSeries(ctx, destination)
-		o.VaryingLabels = append(o.VaryingLabels, destination.varyingLabels()...)
+		o.VaryingLabels = destination.varyingLabels()
 	}
 	if err := c.continueSeries(ctx, source, destination, errOut); err != nil {
 		return err
 	}
+	o.VaryingLabels = slices.Concat(c.IgnoreLabels, source.varyingLabels(), o.VaryingLabels)
+
 	progress, end := console.progressOfRanges(o.Ranges)
 	o.Progress = progress
 	o.Verifying = func() {

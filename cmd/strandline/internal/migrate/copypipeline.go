@@ -31,6 +31,10 @@ func (c copier) continueSeries(ctx context.Context, source, destination *sampleS
 	if slices.Contains(c.IgnoreLabels, source.replicaLabel) {
 		return nil
 	}
+	if aligned, err := alignOperatorReplicas(ctx, source, destination); aligned || err != nil {
+		return err
+	}
+
 	separate, err := hasReplicas(ctx, source, existing)
 	if separate {
 		fmt.Fprintf(errOut, "note: the replicas of HA pairs are copied separately, because the destination has them with the label %s\n", source.replicaLabel)

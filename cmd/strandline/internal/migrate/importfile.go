@@ -174,6 +174,7 @@ func parseText(in *textInput, emit func(*model.Batch) error) error {
 func (m *importer) importParts(ctx context.Context, run transfer.Run, in *textInput, observe func(*model.Batch)) (notes []string, err error) {
 	o := m.File
 	_, o.OmitDB = m.Labels["db"]
+	_, o.OmitPolicy = m.Labels["rp"]
 	if in.format == ingest.LineProtocol {
 		if o.Naming, err = m.influxNaming(ctx); err != nil && !m.DryRun {
 			return nil, err

@@ -32,6 +32,8 @@ type sampleSource struct {
 	match        []*labels.Matcher
 	replicaLabel string               // empty unless the server deduplicates HA pairs
 	pipeline     *importplan.Pipeline // changes the labels; may be nil, and must not hold samples back
+
+	renameReplicaTo string // see alignOperatorReplicas
 }
 
 // openSamples connects to a server.
@@ -51,7 +53,11 @@ func openSamples(ctx context.Context, c *client.Client, o remotedata.Options) (*
 
 // varyingLabels returns the labels that the server adds or removes when it is read.
 func (s *sampleSource) varyingLabels() []string {
-	return append(slices.Collect(maps.Keys(s.ExternalLabels())), s.replicaLabel)
+	names := append(slices.Collect(maps.Keys(s.ExternalLabels())), s.replicaLabel)
+	if s.renameReplicaTo != "" {
+		names = append(names, model.OperatorReplicaLabel, s.renameReplicaTo)
+	}
+	return names
 }
 
 // matchers returns the matchers for the selected series of a part.
@@ -76,6 +82,10 @@ func (s *sampleSource) Read(ctx context.Context, p samplediff.Part, emit func(*m
 	match, err := s.matchers(p)
 	if err != nil {
 		return err
+	}
+
+	if s.renameReplicaTo != "" {
+		emit = renamingReplicas(s.renameReplicaTo, emit)
 	}
 	if s.pipeline == nil {
 		return s.ReadMatching(ctx, match, p.MinT, p.MaxT, emit)

@@ -38,6 +38,7 @@ type frontend struct {
 
 	// StartIngest sets these.
 	Ingest   *ingest.Handler
+	Labels   *StoreLabels
 	Arrivals *rules.Arrivals
 	Drops    *waste.DropWatcher
 
@@ -109,7 +110,9 @@ func (c *Core) Handler(prefix string) http.Handler { return c.inProcess.Handler(
 func (c *Core) StartIngest(db *engine.Starting, o *ingest.Options) (err error) {
 	c.Drops = &waste.DropWatcher{Set: func(d ingest.Drops) { c.Ingest.SetDrops(d) }}
 	c.Arrivals = rules.NewArrivals(c.o.Dir, c.o.Lookback, c.o.Clock)
+	c.Labels = newStoreLabels(&c.o, db)
 
+	o.Naming = c.Labels
 	o.ImportAppender = c.Arrivals.ObservingCurrent(db)
 	o.Memory = c.bodies
 	o.MemoryBytes = c.o.BodyBytes
@@ -145,6 +148,9 @@ func (c *Core) watchDrops(ctx context.Context, db *engine.Starting) {
 func (c *Core) ShutdownServer() error {
 	if c.stopDrops != nil {
 		defer c.stopDrops()
+	}
+	if c.Labels != nil {
+		defer c.Labels.close()
 	}
 	for _, ln := range c.listeners {
 		defer ln.Close() // Shutdown misses it if Serve has not started yet

@@ -41,6 +41,12 @@ type Options struct {
 	ReplicaLabel           string // "" disables HA deduplication
 	BodyBytes              int64  // memory for all in-flight request bodies
 
+	// InfluxBucketLabel is nil for the default of the store. Both are optional; see ingest.InfluxNaming.
+	InfluxBucketLabel *bool
+	InfluxValueSuffix bool
+	// AwaitCreation is optional. It waits until the store has the records of its creation, which a new cluster node lacks.
+	AwaitCreation func(context.Context, model.WatchableRecordStore) error
+
 	// ExternalLabels returns the external labels in effect.
 	ExternalLabels func() labels.Labels
 	// These are the arguments of rules.Outages and rules.Options.

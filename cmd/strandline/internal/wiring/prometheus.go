@@ -25,9 +25,11 @@ func (f *prometheusFeature) Start(c *Core) error {
 		Replayed:          wal.Segments,
 		Blocks:            c.blocks,
 		Gatherer:          c.o.Registry,
-		Budget:            c.o.Budget,
-		Clock:             c.o.Clock,
-		Logger:            c.o.Log,
+
+		RenamedReplicaLabel: c.Labels.readReplicaLabel,
+		Budget:              c.o.Budget,
+		Clock:               c.o.Clock,
+		Logger:              c.o.Log,
 	}
 	// The rules start later, but before the first request.
 	o.InView = func(ctx context.Context, p api.Params) (context.Context, string, []string, error) {

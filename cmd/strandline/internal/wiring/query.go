@@ -18,6 +18,7 @@ import (
 func (c *Core) StartQueries(db *engine.DB, stored model.Reader, o *query.Options) (err error) {
 	c.DB = db
 	c.stored = stored
+	c.Labels.open(db, stored)
 	c.Outages = &rules.Outages{Tolerance: c.o.OutageTolerance, Grace: c.o.GracePeriod}
 	c.Ingest.ReportEstimates(stored, db.DownsampledBefore, db.KeepLateSamples)
 	c.Ingest.RejectSharedSeries(stored)

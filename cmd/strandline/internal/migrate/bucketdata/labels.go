@@ -15,11 +15,6 @@ const (
 	shardLabel    = "__compactor_shard_id__" // such as 2_of_4
 )
 
-// operatorReplicaLabel is the replica label that the Prometheus Operator sets. It is the only default that is
-// also removed from the series' own labels, where Thanos Receive stores it. In a series, a name such as
-// "replica" can describe the monitored system.
-const operatorReplicaLabel = "prometheus_replica"
-
 func isInternalLabel(name string) bool {
 	switch name {
 	case tenantIDLabel, shardLabel, "__ingester_id__", "__shard_id__", "__out_of_order__":
@@ -33,7 +28,7 @@ func (o *Options) isReplicaLabel(name string) bool {
 		return slices.Contains(o.ReplicaLabels, name)
 	}
 	switch name {
-	case operatorReplicaLabel, "replica", "__replica__", "receive_replica", "rule_replica", "ruler_replica", "thanos_ruler_replica":
+	case model.OperatorReplicaLabel, "replica", "__replica__", "receive_replica", "rule_replica", "ruler_replica", "thanos_ruler_replica":
 		return true
 	}
 	return false
@@ -70,7 +65,8 @@ func classifyLabels(all map[string]string, o *Options) blockLabels {
 	}
 	// Thanos requires external labels. A block without any is from Mimir, whose queries do not deduplicate.
 	if o.ReplicaLabels == nil && len(external)+len(replica) > 0 {
-		l.seriesReplicaLabels = []string{operatorReplicaLabel}
+		// Thanos Receive stores this label in the series. There, a name such as "replica" can describe the monitored system.
+		l.seriesReplicaLabels = []string{model.OperatorReplicaLabel}
 	}
 	return l
 }

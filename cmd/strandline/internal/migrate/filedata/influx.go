@@ -180,6 +180,9 @@ func (p *influxParser) directive(line []byte) error {
 	case "CONTEXT-RETENTION-POLICY":
 		err = p.parseChunk()
 		p.context.policy = argument
+		if !p.o.OmitPolicy {
+			p.text.Policy = argument
+		}
 	}
 	return err
 }
@@ -289,12 +292,12 @@ func (p *influxParser) describe() []Property {
 func (p *influxParser) notes() []string {
 	notes := append(counted(p.stringFields, "string field", "skipped %s, because only numbers and Booleans can be stored"),
 		counted(p.statements, "DDL statement", "skipped %s, because databases and retention policies are not created")...)
-	if p.context.merged != "" {
+	if p.context.merged != "" && (p.o.OmitPolicy || !p.o.Naming.PolicyLabel) {
 		notes = append(notes, fmt.Sprintf("the retention policies of database %q share the same series; to separate them, "+
 			"export each with influx_inspect export -retention NAME and import it with --label rp=NAME", p.context.merged))
 	}
 	if p.o.Naming.BucketLabel && p.context.db == "" && !p.o.Labels.Has("bucket") && !p.o.Labels.Has("db") {
-		notes = append(notes, "the server adds the label bucket to InfluxDB 2 writes (influx-bucket-label), but the import does not, "+
+		notes = append(notes, "the server adds the label bucket to InfluxDB 2 writes, but the import does not, "+
 			"so those writes start other series; unless the points have a bucket tag, import them with --label bucket=NAME")
 	}
 	return notes

@@ -30,6 +30,22 @@ func TestInfluxExport(t *testing.T) {
 	require.Regexp(t, `skipped 1 string field.*skipped 3 DDL.*retention policies of database "telegraf"`, strings.Join(notes, " "))
 }
 
+func TestInfluxExportSeparatesPolicies(t *testing.T) {
+	text, err := os.ReadFile("testdata/export.txt")
+	require.NoError(t, err)
+	o := Options{Naming: ingest.InfluxNaming{PolicyLabel: true}}
+	got, notes, err := readAll(strings.NewReader(string(text)), ingest.LineProtocol, o)
+	require.NoError(t, err)
+	require.Contains(t, got, `cpu_idle{db="telegraf", host="a b", rp="hourly"} 2023-11-14T22:00:00 90`)
+	require.Contains(t, got, `cpu_idle{db="telegraf", host="a b"} 2023-11-14T22:13:20 92.5`)
+	require.NotContains(t, strings.Join(notes, " "), "share the same series")
+
+	o.OmitPolicy = true
+	got, _, err = readAll(strings.NewReader(string(text)), ingest.LineProtocol, o)
+	require.NoError(t, err)
+	require.Contains(t, got, `cpu_idle{db="telegraf", host="a b"} 2023-11-14T22:00:00 90`)
+}
+
 func TestInfluxOptions(t *testing.T) {
 	const text = "# CONTEXT-DATABASE:a\nm,x=1 value=1 28333333\n"
 	got, _, err := readAll(strings.NewReader(text), ingest.LineProtocol,

@@ -22,9 +22,10 @@ type Options struct {
 	Observe func(*model.Batch)
 
 	// For line protocol.
-	Naming ingest.InfluxNaming
-	OmitDB bool  // ignore the database names in an export
-	Now    int64 // timestamp of points that have none, in milliseconds
+	Naming     ingest.InfluxNaming
+	OmitDB     bool  // ignore the database names in an export
+	OmitPolicy bool  // ignore the retention policies in an export
+	Now        int64 // timestamp of points that have none, in milliseconds
 
 	// For CSV. Columns are given by name, or by number starting at 1.
 	Delimiter, Decimal                        string

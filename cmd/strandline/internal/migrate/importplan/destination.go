@@ -43,13 +43,14 @@ type Destination struct {
 	// IgnoredLabels are not compared when the counterparts of a series are searched.
 	IgnoredLabels []string
 
-	isReceiver   bool // see NewReceiver
-	searched     span // for series and label values
-	client       *client.Client
-	external     map[string]string
-	replicaLabel string
-	oldest       int64
-	empty        bool
+	isReceiver     bool // see NewReceiver
+	searched       span // for series and label values
+	client         *client.Client
+	external       map[string]string
+	replicaLabel   string
+	renamesReplica bool // see RenamesOperatorReplica
+	oldest         int64
+	empty          bool
 }
 
 // OpenDestination reads the settings of a server and finds its oldest sample. It must be called before the import sends anything.
@@ -59,6 +60,9 @@ func OpenDestination(ctx context.Context, c *client.Client) (*Destination, error
 	err := d.findOldest(ctx)
 	if err == nil {
 		err = d.readSettings(ctx)
+	}
+	if err == nil {
+		d.renamesReplica, err = RenamesOperatorReplica(ctx, c, d.replicaLabel)
 	}
 	switch {
 	case err == nil:
@@ -81,6 +85,19 @@ func ReplicaLabel(ctx context.Context, c *client.Client) (string, error) {
 	d := Destination{client: c}
 	err := d.readSettings(ctx)
 	return d.replicaLabel, err
+}
+
+// RenamesOperatorReplica reports whether a Strandline server stores model.OperatorReplicaLabel as its replicaLabel.
+// It does unless it has series with the Operator's label.
+func RenamesOperatorReplica(ctx context.Context, c *client.Client, replicaLabel string) (bool, error) {
+	if replicaLabel == "" || replicaLabel == model.OperatorReplicaLabel {
+		return false, nil
+	}
+
+	d := Destination{client: c}
+	var values []string
+	err := d.getData(ctx, "/api/v1/label/"+model.OperatorReplicaLabel+"/values", url.Values{"limit": {"1"}}, &values)
+	return err == nil && len(values) == 0, err
 }
 
 // Oldest returns a time, in Unix milliseconds, before which the server had no samples when it was opened.
@@ -175,6 +192,9 @@ func (d *Destination) export(ctx context.Context, selectors []string, within spa
 // storedKey returns the key under which the server returns a series after it has received it, or nil if it drops the series.
 func (d *Destination) storedKey(key []byte) []byte {
 	key = d.withScopeLabels(relabelKey(d.withScopeLabels(key), d.Rules))
+	if d.renamesReplica && model.HasOperatorReplica(key) {
+		key = model.AppendKeyWithout(nil, key, model.OperatorReplicaLabel)
+	}
 	if d.replicaLabel != "" && model.KeyHas(key, d.replicaLabel) {
 		return model.AppendKeyWithout(nil, key, d.replicaLabel)
 	}

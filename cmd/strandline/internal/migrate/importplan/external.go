@@ -67,7 +67,7 @@ func DecideExternalLabels(ctx context.Context, d *Destination, source *remotedat
 		e := evidence{label: labels.Label{Name: name, Value: external[name]}, choice: choice, fromStrandline: betweenStrandlines, unreadable: d == nil, foreign: foreign}
 		if d != nil {
 			e.configured = d.external[name]
-			e.isReplicaLabel = name == d.replicaLabel
+			e.isReplicaLabel = name == d.replicaLabel || d.renamesReplica && name == model.OperatorReplicaLabel
 		}
 		for _, x := range examples {
 			e.count(x.series, x.counterparts)
