@@ -57,7 +57,10 @@ func (f *futureFixture) body(leads ...time.Duration) []byte {
 	for _, lead := range leads {
 		series.Samples = append(series.Samples, prompb.Sample{Timestamp: f.at(lead)})
 	}
-	return snappy.Encode(nil, encodeV1(f.t, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{series}}))
+
+	raw, err := (&prompb.WriteRequest{Timeseries: []prompb.TimeSeries{series}}).Marshal()
+	require.NoError(f.t, err)
+	return snappy.Encode(nil, raw)
 }
 
 func (f *futureFixture) write(leads ...time.Duration) int {

@@ -14,9 +14,7 @@ import (
 // one, or -1. All series keep their positions. The batch is copied, because it can share its columns with the input.
 func (w *stagedBatch) rejectSamples(reason error, isRejected func(series int, x interleaving.Sample) bool) (first int) {
 	b := w.Batch
-	kept := *b
-	kept.Series = slices.Clone(b.Series)
-	kept.T, kept.V, kept.ST, kept.Hist = nil, nil, nil, nil
+	kept := model.Batch{Series: slices.Clone(b.Series), Exemplars: b.Exemplars, Metadata: b.Metadata, Refs: b.Refs}
 
 	first = -1
 	for i, s := range b.Series {
