@@ -8,8 +8,8 @@ VERSION := $(shell cat cmd/strandline/VERSION)
 COMMIT := $(shell git describe --always --dirty --exclude '*' 2>/dev/null)
 LDFLAGS := -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 # go.mod selects the version of Prometheus.
-PROMETHEUS := github.com/prometheus/prometheus/cmd/prometheus
-PROMTOOL := github.com/prometheus/prometheus/cmd/promtool
+PROMETHEUS_VERSION := $(shell awk '$$1 == "github.com/prometheus/prometheus" {print $$2}' go.mod)
+PROMETHEUS := $(foreach program,prometheus promtool,github.com/prometheus/prometheus/cmd/$(program)@$(PROMETHEUS_VERSION))
 VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.151.0
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 RCLONE := 1.73.3
@@ -172,16 +172,20 @@ setup-packages:
 	if [ -n "$$missing" ] && [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 		apt-get update -q && for p in $$missing; do apt-get install -qy --no-install-recommends $$p || true; done || true; fi
 
-# Prometheus is built with a copy of our go.mod, so that it shares the compiled dependencies with the tests. It has
-# Kubernetes discovery only, because the cloud SDKs are slow to compile. For the same reason, versitygw is not
-# optimized, and rclone comes from conda-forge if possible. Debian's version has no S3 server. MinIO requires conda-forge.
+# Prometheus is built with its own library versions, as its users run it. With ours, the tests would miss a change
+# in a library that both use. It has Kubernetes discovery only, because the cloud SDKs are slow to compile. For the same
+# reason, the clients that no benchmark runs are not optimized.
 UNOPTIMIZED := -N -l -dwarf=false
+PROMETHEUS_FLAGS := -tags remove_all_sd,enable_kubernetes_sd -ldflags=-w \
+	$(foreach module,k8s.io sigs.k8s.io github.com/aws github.com/pb33f google.golang.org/grpc,-gcflags='$(module)/...=$(UNOPTIMIZED)')
+# Records the packages that were installed, so that another version is rebuilt.
+PROMETHEUS_STAMP := $(CACHE)/bin/prometheus.version
 
+# versitygw is not optimized either, and rclone comes from conda-forge if possible. Debian's version has no S3 server.
+# MinIO requires conda-forge.
 setup-servers:
-	@[[ "$$(go version -m $(CACHE)/bin/prometheus 2>&1)" = *enable_kubernetes_sd* ]] && [ -x $(CACHE)/bin/promtool ] || \
-		{ cp go.mod $(CACHE)/prometheus.mod && cp go.sum $(CACHE)/prometheus.sum && \
-		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -mod=mod -modfile=$(CACHE)/prometheus.mod \
-		-tags remove_all_sd,enable_kubernetes_sd -ldflags=-w $(PROMETHEUS) $(PROMTOOL); } || true
+	@[ -x $(CACHE)/bin/prometheus ] && [ -x $(CACHE)/bin/promtool ] && grep -qsxF '$(PROMETHEUS)' $(PROMETHEUS_STAMP) || \
+		{ $(LAZY_GC) GOBIN=$(CACHE)/bin go install $(PROMETHEUS_FLAGS) $(PROMETHEUS) && echo '$(PROMETHEUS)' >$(PROMETHEUS_STAMP); } || true
 	@[ -x $(CACHE)/bin/versitygw ] || $(LAZY_GC) GOBIN=$(CACHE)/bin go install -gcflags='github.com/...=$(UNOPTIMIZED)' -ldflags=-w $(VERSITYGW) || true
 	@[ -x $(CACHE)/bin/rclone ] || { command -v micromamba >/dev/null && \
 		micromamba create -qy -p $(CACHE)/rclone -c conda-forge rclone=$(RCLONE) && ln -sf ../rclone/bin/rclone $(CACHE)/bin/; } || \
