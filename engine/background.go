@@ -76,6 +76,11 @@ func (db *DB) background(ctx context.Context) {
 	ages := db.loadFlushAges()
 	var growth walGrowth
 	db.eachWhileActive(ctx, tick, func(ctx context.Context) error {
+		// Without writes, nothing else would notice a removed data directory before the next flush.
+		if err := db.log.CheckInPlace(); err != nil {
+			return err
+		}
+
 		db.disk.Update(db.bucket)
 		if db.caps.local != nil && growth.crowdsDisk(db.log.ClosedBytes(), db.log.Stats().Bytes, db.opts.SegmentBytes, db.disk.Spare()) {
 			clear(flushed) // Each shard stays due until it has been flushed.

@@ -208,7 +208,11 @@ func newLocalLog(db *DB) *localLog {
 
 // Describe implements Committer.
 func (l *localLog) Describe(_ context.Context, mds []model.Metadata) error {
-	if err := l.db.meta.PutMetadata(mds); err != nil {
+	err := l.db.meta.PutMetadata(mds)
+	if err == nil {
+		err = l.db.log.CheckInPlace() // Metadata bypasses the WAL, and would also be stored in a removed data directory.
+	}
+	if err != nil {
 		err = fmt.Errorf("%w: metadata: %w", model.ErrFailed, err)
 		_ = l.db.fail(err)
 		return err

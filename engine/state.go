@@ -80,6 +80,9 @@ func Conflict(c *model.RecordChange, r *Result) error {
 // ChangeRecords implements Committer.
 func (l *localLog) ChangeRecords(_ context.Context, c *model.RecordChange) error {
 	failed, err := l.db.meta.ChangeRecords(0, []model.RecordChange{*c})
+	if err == nil {
+		err = l.db.log.CheckInPlace() // The change bypasses the WAL, and would also succeed in a removed data directory.
+	}
 	if err != nil {
 		err = fmt.Errorf("%w: records: %w", model.ErrFailed, err)
 		_ = l.db.fail(err)

@@ -19,6 +19,7 @@
 //     that acknowledged entries may be missing (quarantine.go, doubt.go).
 //  6. After a failed write or fsync, the log permanently returns ErrFailed. It does not retry,
 //     because the page cache can no longer be trusted.
+//  7. A batch fails in the same way if its segment has been removed or replaced (anchor.go).
 //
 // # Disk space
 //

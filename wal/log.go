@@ -32,6 +32,11 @@ type Log struct {
 		failed error
 		closed bool
 	}
+	// anchor detects the removal of the current segment; see CheckInPlace.
+	anchor struct {
+		sync.Mutex
+		segment *vfs.Anchor
+	}
 	// state of the streams, as of the last durable batch.
 	stMu sync.RWMutex
 	st   *state
@@ -107,7 +112,7 @@ func Open(dir string, o *Options) (_ *Log, err error) {
 		if l.f != nil {
 			err = errors.Join(err, l.f.Close())
 		}
-		return nil, errors.Join(err, l.lock.Close())
+		return nil, errors.Join(err, l.replaceAnchor(nil), l.lock.Close())
 	}
 	l.scanBuf = nil
 	l.mu.next = l.newBatch()
@@ -119,13 +124,16 @@ func Open(dir string, o *Options) (_ *Log, err error) {
 	return l, nil
 }
 
-// start reads the log. What is seen in the folder is made durable first: of a process that
-// was killed between a change of names and its sync it is not.
+// start reads the log. It syncs the directory first, because the previous process may have been killed between
+// a change of the directory and its sync.
 func (l *Log) start() error {
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
-	return l.recoverOrQuarantine()
+	if err := l.recoverOrQuarantine(); err != nil {
+		return err
+	}
+	return l.anchorSegment(l.seq)
 }
 
 func (l *Log) newBatch() *batch {
@@ -392,6 +400,12 @@ func (l *Log) put(buf []byte) error {
 	took := time.Since(start)
 	l.noteProgress()
 	l.opts.Failpoint("wal-after-sync")
+
+	// An fsync of a removed file succeeds, but the batch would be lost at the next start.
+	if err := l.CheckInPlace(); err != nil {
+		return err
+	}
+
 	l.stMu.Lock()
 	err := eachRecord(buf[batchHeader:], func(r *record) error { return l.st.absorb(r, l.seq, l.off) })
 	l.number++
@@ -408,8 +422,12 @@ func (l *Log) put(buf []byte) error {
 
 // nextSegment closes the current segment and begins the next one.
 func (l *Log) nextSegment() error {
-	// What is preallocated and unused would look like missing batches to nobody, but
-	// would take room on disk until the segment is dropped.
+	// The next segment is created by its path, which must not lead into a directory that has replaced the log's.
+	if err := l.CheckInPlace(); err != nil {
+		return err
+	}
+
+	// Unused preallocated space would stay allocated until the segment is deleted.
 	if err := l.f.Truncate(l.off); err != nil {
 		return err
 	}
@@ -431,6 +449,9 @@ func (l *Log) roll(seq uint64) error {
 		return err
 	}
 	l.f = f
+	if err := l.anchorSegment(seq); err != nil {
+		return err
+	}
 	if _, err := l.preallocate(f, 0); err != nil {
 		return err
 	}
@@ -656,15 +677,21 @@ func (l *Log) Close() error {
 		errs = append(errs, l.f.Close())
 		l.f = nil
 	}
-	return errors.Join(append(errs, l.lock.Close())...)
+	return errors.Join(append(errs, l.replaceAnchor(nil), l.lock.Close())...)
 }
 
-// shrinkLocked releases the space of discarded entries and the preallocated space, unless the log has failed.
+// shrinkLocked releases the space of discarded entries and the preallocated space, unless the log has failed or
+// been removed.
 func (l *Log) shrinkLocked() error {
 	l.mu.Lock()
 	failed := l.mu.failed
 	l.mu.Unlock()
 	if failed != nil {
+		return nil
+	}
+
+	// Segments are deleted by their paths, which may now lead to the files of another log.
+	if l.CheckInPlace() != nil {
 		return nil
 	}
 

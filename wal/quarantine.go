@@ -73,6 +73,9 @@ func (l *Log) recoverOrQuarantine() error {
 			}
 			l.f = nil
 		}
+		if err := l.replaceAnchor(nil); err != nil { // The quarantine can move the segment.
+			return err
+		}
 		if err := l.quarantine(damage); err != nil {
 			return err
 		}
