@@ -52,7 +52,7 @@ func (d *decoder) hashAttributes(attributes []attribute) (hash uint64) {
 // addAttribute decodes a KeyValue and appends it to d.attributes.
 func (d *decoder) addAttribute(b []byte) {
 	a, ok := d.shortAttribute(b)
-	if !ok {
+	if !ok || !utf8.ValidString(a.key) || !utf8.ValidString(a.value) {
 		key, value := d.keyValue(b)
 		a = attribute{key, d.format(value)}
 	}

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -8,8 +9,8 @@ import (
 )
 
 const (
-	// zeroThreshold is what Prometheus stores for every exponential histogram.
-	zeroThreshold = 1e-128
+	// defaultZeroThreshold applies to a data point without a zero_threshold. Prometheus stores it for every point.
+	defaultZeroThreshold = 1e-128
 	// maxGap is the maximum number of consecutive empty buckets within a span.
 	maxGap = 2
 	// histogramBytes is the size of a histogram.Histogram with two spans.
@@ -42,7 +43,8 @@ func (n *nativeBuffers) convert(d *decoder, p *point, kind metricKind) *histogra
 	positive := within(d.counts, dist.positive.counts)
 	if kind == kindExponential {
 		h.Schema = min(dist.scale, histogram.ExponentialSchemaMax)
-		h.ZeroThreshold, h.ZeroCount = zeroThreshold, dist.zeroCount
+		h.ZeroThreshold = cmp.Or(dist.zeroThreshold, defaultZeroThreshold)
+		h.ZeroCount = dist.zeroCount
 		// OTLP numbers a bucket by its lower bound, and Prometheus by its upper bound.
 		indexes := func(b buckets) bucketIndexes { return bucketIndexes{b.offset, dist.scale - h.Schema, 1} }
 		h.PositiveSpans, h.PositiveBuckets = n.sparse(d.meter, positive, indexes(dist.positive))

@@ -76,6 +76,8 @@ func TestPartialSuccess(t *testing.T) {
 		"empty key":           {gauge(`{"timeUnixNano":"1","asInt":"2","attributes":[{}]}`, validPoint)},
 		"invalid temporality": {`{"name":"s","sum":{"aggregationTemporality":0,"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
 		"scale":               {strings.Replace(invalidHistogram, `"count":"4"`, `"count":"3","scale":-5`, 1), gauge(validPoint)},
+		"zero_threshold":      {strings.Replace(invalidHistogram, `"count":"4"`, `"count":"3","zeroThreshold":-1`, 1), gauge(validPoint)},
+		"finite number":       {strings.Replace(invalidHistogram, `"count":"4"`, `"count":"3","zeroThreshold":"NaN"`, 1), gauge(validPoint)},
 		"normalization":       {`{"gauge":{"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
 	} {
 		document := request(metrics...)

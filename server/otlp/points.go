@@ -3,6 +3,7 @@ package otlp
 import (
 	"fmt"
 	"hash/maphash"
+	"math"
 	"slices"
 	"time"
 
@@ -47,6 +48,7 @@ func (p *point) storedStart() int64 { return temporality.Record(p.temporality, p
 // distribution has the additional fields of a histogram or summary.
 type distribution struct {
 	count, zeroCount   uint64
+	zeroThreshold      float64
 	scale              int32
 	bounds             span
 	positive, negative buckets // only exponential histograms have negative ones
@@ -192,6 +194,8 @@ func (d *decoder) exponentialField(f *fields, p *rawPoint) {
 		p.flags = f.varint()
 	case 11:
 		d.addExemplar(f.bytes())
+	case 14:
+		p.dist.zeroThreshold = f.double()
 	}
 }
 
@@ -241,6 +245,8 @@ func (d *decoder) checkPoint(p *rawPoint, kind metricKind, labelSize int64) erro
 		return errNoValue
 	case p.dist.scale < histogram.ExponentialSchemaMin:
 		return errScale
+	case p.dist.zeroThreshold < 0 || math.IsNaN(p.dist.zeroThreshold) || math.IsInf(p.dist.zeroThreshold, 1):
+		return errZeroThreshold
 	case p.tNano == 0 && d.defaultTS <= 0:
 		return errNoTimestamp
 	case labelSize > model.MaxLabels:

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -107,8 +108,21 @@ func (f *fields) bytes() []byte {
 	return f.data
 }
 
-// string returns a string that refers to the message.
-func (f *fields) string() string { return view(f.bytes()) }
+// string returns a string that usually refers to the message. It replaces each byte that is not valid UTF-8 with
+// U+FFFD, as the OTLP specification recommends.
+func (f *fields) string() string {
+	s := view(f.bytes())
+	if utf8.ValidString(s) {
+		return s
+	}
+
+	// The conversion requires a rune and up to three bytes per byte.
+	f.meter.spend(7 * len(s))
+	if f.meter.err != nil {
+		return ""
+	}
+	return string([]rune(s))
+}
 
 func (f *fields) varint() uint64 {
 	f.expect(protowire.VarintType)
