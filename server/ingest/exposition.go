@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/textparse"
 
+	"github.com/strandline-db/strandline/server/internal/openmetrics"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -214,7 +215,7 @@ func (p *exposition) series(parser textparse.Parser) error {
 	d.add(t, math.Float64bits(v), 0)
 	var ex exemplar.Exemplar
 	for parser.Exemplar(&ex) {
-		e := model.Exemplar{T: t, Value: ex.Value, Labels: model.AppendKey(nil, ex.Labels)}
+		e := model.Exemplar{T: t, Value: ex.Value, Labels: model.AppendKey(nil, openmetrics.UnescapeExemplar(ex.Labels))}
 		if ex.HasTs {
 			e.T = ex.Ts
 		}

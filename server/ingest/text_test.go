@@ -260,3 +260,13 @@ func FuzzOpenMetrics(f *testing.F) {
 		}
 	})
 }
+
+func TestOpenMetricsExemplarIsUnescaped(t *testing.T) {
+	const text = `a_total 1 # {path="C:\\new",query="\"a\"\n","b\"c"="d"} 1` + "\n# EOF\n"
+	var got model.Batch
+	require.NoError(t, ParseOpenMetrics(strings.NewReader(text), 9, func(b *model.Batch) error {
+		got = copyBatch(b)
+		return nil
+	}))
+	require.Equal(t, map[string]string{"path": `C:\new`, "query": "\"a\"\n", `b"c`: "d"}, model.KeyLabels(got.Exemplars[0].Labels).Map())
+}

@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/gzip"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/scrape"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 const (
@@ -282,4 +284,23 @@ func TestHighBodySizeLimitAllowsNoMoreWork(t *testing.T) {
 		require.Equal(t, want, (&body{limit: 1 << 30, size: size}).workBytes())
 	}
 	require.EqualValues(t, 1<<20, (&body{limit: 1 << 20}).workBytes())
+}
+
+func TestExemplarLabelsAreUnescapedOnce(t *testing.T) {
+	const want = `C:\new "a"`
+	const text = `a_total 1 # {path="C:\\new \"a\""} 1` + "\n# EOF\n"
+	metric := counter(1)
+	metric.Counter.Exemplar = &dto.Exemplar{Value: new(1.0), Label: []*dto.LabelPair{{Name: new("path"), Value: new(want)}}}
+
+	for contentType, body := range map[string][]byte{openMetricsType: []byte(text), protobufType: encodeFamilies(t, counterFamily("a_total", metric))} {
+		for _, convert := range []bool{false, true} {
+			f := newFixture(nil)
+			f.page.parserOptions.ConvertClassicHistogramsToNHCB = convert
+			for range 2 { // The second scrape knows the line.
+				r := f.read(t, Response{ContentType: contentType, Body: bytes.NewReader(body)})
+				require.Len(t, r.exemplars, 1)
+				require.Equal(t, want, model.KeyLabels(r.exemplars[0].Labels).Get("path"), contentType)
+			}
+		}
+	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/prometheus/model/exemplar"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/textparse"
+
+	"github.com/strandline-db/strandline/server/internal/openmetrics"
 )
 
 // format is the syntax of a response.
@@ -121,6 +123,9 @@ func (s *scan) withExemplars(parser textparse.Parser, d *details) *details {
 		if !parser.Exemplar(&list[last]) {
 			list = list[:last]
 			break
+		}
+		if s.format != formatProtobuf {
+			list[last].Labels = openmetrics.UnescapeExemplar(list[last].Labels)
 		}
 		if d.isHistogram() && !list[last].HasTs { // it could not be distinguished from a repetition
 			list = list[:last]
