@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"unsafe"
 
@@ -21,9 +20,6 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// exposed are the formats of federation, the first that the client takes counts.
-var exposed = []expfmt.Format{expfmt.NewFormat(expfmt.TypeProtoDelim), expfmt.NewFormat(expfmt.TypeProtoText), expfmt.NewFormat(expfmt.TypeProtoCompact), expfmt.NewFormat(expfmt.TypeTextPlain)}
-
 // maxFamilySeries is the number of series that are converted for the encoder at a time.
 const maxFamilySeries = 1000
 
@@ -35,15 +31,14 @@ type latest struct {
 	h      *histogram.FloatHistogram
 }
 
-// federate exposes the newest sample of each series that match[] selects, as of a target that
-// is scraped.
+// federate exposes the newest sample of each series that match[] selects, in the format of a scrape target.
 func (a *API) federate(ctx context.Context, f *form) (*answer, error) {
 	sets, err := a.q.Parser().ParseMetricSelectors(f.All("match[]"))
 	if err != nil {
 		return nil, badData(err)
 	}
 	a.q.UsedSelectors(sets...)
-	format := expfmt.NegotiateAccept(http.Header{"Accept": {f.header("Accept")}}, exposed...)
+	format := federationFormat(f.header("Accept"))
 	list, err := a.newestOf(ctx, sets)
 	if err != nil {
 		return nil, err

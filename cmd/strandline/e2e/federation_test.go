@@ -3,11 +3,14 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 const readingConfig = `
@@ -17,18 +20,22 @@ scrape_configs:
 - job_name: federate
   honor_labels: true
   metrics_path: /federate
-  params: {"match[]": ['go_goroutines']}
+  params: {"match[]": ['go_goroutines', '{"http.active"}']}
   static_configs: [{targets: [%[2]q]}]
 `
 
-// TestPrometheusReads lets a real Prometheus ask the server for what it does not have itself, and
-// scrape the newest samples of a metric from it.
+// TestPrometheusReads checks remote read and federation with a real Prometheus.
 //
 //tier:peers
 func TestPrometheusReads(t *testing.T) {
 	t.Parallel()
 	prom := needPrometheus(t)
 	s := serve(t, t.TempDir(), "--self-scrape-interval", "500ms", "--external-labels", "cluster=eu")
+	res, err := http.Post(s.base+"/api/v1/import/prometheus", "text/plain", strings.NewReader(`{"http.active","host.name"="a"} 7`+"\n"))
+	require.NoError(t, err)
+	require.NoError(t, res.Body.Close())
+	require.Equal(t, http.StatusNoContent, res.StatusCode)
+
 	dir, addr := t.TempDir(), freeAddr(t)
 	config := filepath.Join(dir, "prometheus.yml")
 	if err := os.WriteFile(config, fmt.Appendf(nil, readingConfig, s.base, strings.TrimPrefix(s.base, "http://")), 0o600); err != nil {
@@ -38,7 +45,9 @@ func TestPrometheusReads(t *testing.T) {
 	awaitReady(t, c, "http://"+addr+"/-/ready")
 	for what, expr := range map[string]string{
 		"remote read": `count_over_time(strandline_head_series{cluster="eu",job="strandline"}[1m]) > 2`,
-		"federation":  `up{job="federate"} == 1 and on () scrape_samples_scraped{job="federate"} == 1`,
+		"federation":  `up{job="federate"} == 1 and on () scrape_samples_scraped{job="federate"} == 2`,
+		// Remote read cannot supply this series, because only the scrape adds the job label.
+		"UTF-8 names": `{"http.active", "host.name"="a", job="federate"} == 7`,
 	} {
 		await(t, what, func() error {
 			var found []struct{}
