@@ -105,7 +105,7 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 	opened := make(chan struct{})
 	if c.OwnsProcess {
 		limitPooledBuffers()
-		limitMemory(env.cfg.AutoMemLimitRatio, env.log)
+		limitMemory(env.cfg.AutoMemLimitRatio, os.DirFS("/"), env.log)
 		if env.cfg.AutoMaxProcs {
 			env.cores = newCoreLimiter(env.log)
 			env.cores.apply(debug.SetMemoryLimit(-1))

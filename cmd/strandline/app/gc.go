@@ -2,13 +2,10 @@ package app
 
 import (
 	"context"
-	"log/slog"
-	"math"
 	"os"
 	"runtime/debug"
 	"time"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/mempool"
@@ -81,31 +78,4 @@ func tuneGC(ctx context.Context, opened <-chan struct{}) {
 func limitPooledBuffers() {
 	const maxBytes = 64 << 10
 	fasthttp.SetBodySizePoolLimit(maxBytes, maxBytes)
-}
-
-// limitMemory sets the Go memory limit to a fraction of the container's or machine's memory, so that
-// garbage cannot cause an OOM kill. GOMEMLIMIT in the environment takes precedence.
-func limitMemory(ratio float64, log *slog.Logger) {
-	available := memlimit.ApplyFallback(memlimit.FromCgroup, memlimit.FromSystem)
-	if ratio > 0 {
-		_, err := memlimit.Set(memlimit.WithRatio(ratio), memlimit.WithProvider(available))
-		if err != nil {
-			log.Warn("failed to determine the memory available to this process; set GOMEMLIMIT", "err", err)
-		}
-	}
-	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 {
-		log.Info("memory is limited", "GOMEMLIMIT", limit)
-		checkHeadroom(limit, available, log)
-		return
-	}
-	log.Info("memory is not limited", "GOMEMLIMIT", "off")
-}
-
-// checkHeadroom warns if the process can be killed before the memory pool cancels a read, which it may do only at
-// 107% of the limit.
-func checkHeadroom(limit int64, available memlimit.Provider, log *slog.Logger) {
-	if bytes, err := available(); err == nil && uint64(limit) > bytes/100*92 {
-		log.Warn("the memory limit leaves too little headroom; set GOMEMLIMIT or auto-gomemlimit-ratio to at most 90% of the available memory",
-			"GOMEMLIMIT", limit, "available", bytes)
-	}
 }

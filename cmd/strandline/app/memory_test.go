@@ -16,10 +16,9 @@ import (
 )
 
 func TestHighMemoryLimitHasAWarning(t *testing.T) {
-	available := func() (uint64, error) { return 1000, nil }
 	for limit, want := range map[int64]bool{500: false, 900: false, 950: true, 1000: true} {
 		var log bytes.Buffer
-		checkHeadroom(limit, available, slog.New(slog.NewTextHandler(&log, nil)))
+		checkHeadroom(limit, 1000, slog.New(slog.NewTextHandler(&log, nil)))
 		if got := strings.Contains(log.String(), "too little headroom"); got != want {
 			t.Errorf("warning for a limit of %d of 1000 bytes: got %v, want %v", limit, got, want)
 		}
@@ -35,7 +34,7 @@ func TestMemoryLimit(t *testing.T) {
 		t.Helper()
 		debug.SetMemoryLimit(math.MaxInt64)
 		var log bytes.Buffer
-		limitMemory(ratio, slog.New(slog.NewTextHandler(&log, nil)))
+		limitMemory(ratio, os.DirFS("/"), slog.New(slog.NewTextHandler(&log, nil)))
 		got := debug.SetMemoryLimit(-1)
 		if got < math.MaxInt64 && !strings.Contains(log.String(), "GOMEMLIMIT="+strconv.FormatInt(got, 10)) {
 			t.Errorf("the log does not tell %d: %s", got, log.String())

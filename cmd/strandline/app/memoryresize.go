@@ -2,13 +2,10 @@ package app
 
 import (
 	"context"
-	"errors"
-	"log/slog"
 	"math"
+	"os"
 	"runtime/debug"
 	"time"
-
-	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -23,7 +20,7 @@ func (s *services) followMemoryLimit(ctx context.Context) {
 	applied := env.initialLimit
 	for clock.Sleep(ctx, clock.Real{}, clock.UntilMultiple(time.Now(), memoryLimitInterval)) {
 		if env.host.OwnsProcess {
-			refreshMemoryLimit(env.cfg.AutoMemLimitRatio, memlimit.FromCgroup, env.log)
+			refreshMemoryLimit(env.cfg.AutoMemLimitRatio, os.DirFS("/"), env.log)
 		}
 
 		limit := debug.SetMemoryLimit(-1)
@@ -35,28 +32,6 @@ func (s *services) followMemoryLimit(ctx context.Context) {
 		env.log.Info("memory limit changed; the maximum sizes of buffers and scrapes change at the next restart",
 			"GOMEMLIMIT", limit, "previous", applied)
 		applied = limit
-	}
-}
-
-// refreshMemoryLimit is like limitMemory for a running process. It keeps the limit if that of the container cannot
-// be read, because the memory of the machine could be far too much.
-func refreshMemoryLimit(ratio float64, container memlimit.Provider, log *slog.Logger) {
-	if ratio <= 0 {
-		return
-	}
-
-	available := func() (uint64, error) {
-		bytes, err := container()
-		if errors.Is(err, memlimit.ErrNoLimit) {
-			return memlimit.FromSystem()
-		}
-		return bytes, err
-	}
-	_, err := memlimit.Set(memlimit.WithRatio(ratio), memlimit.WithProvider(available))
-
-	hasNoContainer := errors.Is(err, memlimit.ErrNoCgroup) || errors.Is(err, memlimit.ErrCgroupsNotSupported)
-	if err != nil && !hasNoContainer {
-		log.Debug("failed to read the memory limit of the container", "err", err)
 	}
 }
 

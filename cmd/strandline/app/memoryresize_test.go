@@ -1,7 +1,6 @@
 package app
 
 import (
-	"errors"
 	"log/slog"
 	"math"
 	"net/http"
@@ -10,30 +9,32 @@ import (
 	"runtime/debug"
 	"strconv"
 	"testing"
+	"testing/fstest"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/stretchr/testify/require"
 )
 
 func TestRefreshMemoryLimit(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
-	refresh := func(ratio float64, bytes uint64, err error) int64 {
-		refreshMemoryLimit(ratio, func() (uint64, error) { return bytes, err }, slog.New(slog.DiscardHandler))
+	refresh := func(ratio float64, memoryHigh string) int64 {
+		refreshMemoryLimit(ratio, fstest.MapFS{
+			"proc/meminfo":              {Data: []byte("MemTotal: 1572864 kB\n")},
+			"proc/self/cgroup":          {Data: []byte("0::/\n")},
+			"proc/self/mountinfo":       {Data: []byte("30 20 0:26 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n")},
+			"sys/fs/cgroup/memory.high": {Data: []byte(memoryHigh)},
+		}, slog.New(slog.DiscardHandler))
 		return debug.SetMemoryLimit(-1)
 	}
 
 	t.Setenv("GOMEMLIMIT", "off")
-	require.EqualValues(t, int64(math.MaxInt64), refresh(0.5, 4<<30, nil), "the environment takes precedence")
+	require.EqualValues(t, int64(math.MaxInt64), refresh(0.5, "1073741824"), "the environment takes precedence")
 	require.NoError(t, os.Unsetenv("GOMEMLIMIT"))
-	require.EqualValues(t, int64(math.MaxInt64), refresh(0, 4<<30, nil), "a ratio of 0")
+	require.EqualValues(t, int64(math.MaxInt64), refresh(0, "1073741824"), "a ratio of 0")
 
-	require.EqualValues(t, 1<<30, refresh(0.5, 2<<30, nil))
-	require.EqualValues(t, 512<<20, refresh(0.5, 1<<30, nil))
-	require.EqualValues(t, 512<<20, refresh(0.5, 0, errors.New("too many open files")))
-
-	machine, err := memlimit.FromSystem()
-	require.NoError(t, err)
-	require.EqualValues(t, machine/2, refresh(0.5, 0, memlimit.ErrNoLimit))
+	require.EqualValues(t, 256<<20, refresh(0.5, "536870912"))
+	require.EqualValues(t, 512<<20, refresh(0.5, "1073741824"))
+	require.EqualValues(t, 512<<20, refresh(0.5, "unreadable"))
+	require.EqualValues(t, 768<<20, refresh(0.5, "max"))
 }
 
 //tier:long
