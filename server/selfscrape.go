@@ -40,6 +40,9 @@ type SelfScrape struct {
 	// Replaced reports whether another server has taken over, so that the series will not continue. They then get
 	// stale markers when Run returns. It is optional.
 	Replaced func() bool
+	// Exiting reports whether Run has been canceled because the process stops. Run then scrapes a last time, so that the
+	// increase of counters since the previous scrape is not lost. It is optional.
+	Exiting func() bool
 	// Storage, if set, is searched for the series that the previous process stored within Lookback, so that
 	// those that no longer exist get stale markers.
 	Storage  storage.Queryable
@@ -83,6 +86,9 @@ func (s *SelfScrape) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			release()
+			if err := s.scrapeAtExit(ctx, c.Now(), live); err != nil {
+				log.Warn("failed to gather or store the last metrics of this process", "err", err)
+			}
 			if err := s.markReplaced(ctx, c.Now(), live); err != nil {
 				log.Warn("failed to store stale markers for the server's own metrics; their alerts can resolve late", "err", err)
 			}
@@ -90,6 +96,20 @@ func (s *SelfScrape) Run(ctx context.Context) {
 		case <-ch:
 		}
 	}
+}
+
+// exitTimeout limits the last scrape. It leaves time for the write after a gatherer that needs 10 seconds.
+const exitTimeout = 15 * time.Second
+
+// scrapeAtExit scrapes if the process stops. It ignores the cancellation of ctx.
+func (s *SelfScrape) scrapeAtExit(ctx context.Context, now time.Time, live seriesKeys) error {
+	if s.Exiting == nil || !s.Exiting() {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), exitTimeout)
+	defer cancel()
+	return s.scrape(ctx, now, live)
 }
 
 // Target returns the labels that are added to all series.
@@ -105,9 +125,10 @@ func (s *SelfScrape) job() string { return cmp.Or(s.Job, "strandline") }
 // The failure of one collector does not affect the metrics of the others.
 func (s *SelfScrape) scrape(ctx context.Context, now time.Time, live seriesKeys) error {
 	families, gatherErr := s.Gatherer.Gather()
-	if err := ctx.Err(); err != nil { // A canceled gatherer is not down.
+	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	b := newFamilyBatch(now.UnixMilli(), s.Target())
 	for _, f := range families {
 		b.addFamily(f)

@@ -30,8 +30,8 @@ type Config struct {
 	Settings func() (*config.Config, error)
 	// SettingsFile is the path of the file that Settings reads, if there is one. config.auto-reload watches it.
 	SettingsFile string
-	// Gatherer, if set, has the metrics of the program. They are stored with job="app" every self-scrape-interval.
-	// The Go runtime and process metrics that the server stores with job="strandline" are not stored again.
+	// Gatherer, if set, has the metrics of the program. They are stored with job="app" every self-scrape-interval,
+	// and at shutdown. The Go runtime and process metrics that the server stores with job="strandline" are not stored again.
 	Gatherer prometheus.Gatherer
 	// Files, if set, has rule files in rules/*.yml or rules/*.yaml, and dashboards in dashboards/. They are used in
 	// addition to the rule-files and dashboards settings. A reload reads the rules again, but not the dashboards.

@@ -155,12 +155,14 @@ func TestGathererIsStored(t *testing.T) {
 
 	latency.DeleteLabelValues("ends")
 	awaitValues(t, s, `sort(histogram_sum(latency_seconds))`, 0, 2)
+	jobs.WithLabelValues("mail", "a").Add(10)
 	require.NoError(t, s.Close())
 	latency.DeleteLabelValues("ends during the restart")
 	jobs.DeleteLabelValues("mail", "a")
 	s = startEmbedded(t, c)
 	awaitValues(t, s, `histogram_sum(latency_seconds)`, 0)
 	awaitValues(t, s, `jobs_total`, 2)
+	awaitValues(t, s, `max_over_time(jobs_total{node="a"}[1h])`, 11) // Close has gathered a last time.
 }
 
 const testDashboard = "title: %s\nrows: [{panels: [{title: Up, type: graph, queries: [{expr: up}]}]}]\n"

@@ -41,7 +41,7 @@ func TestRuleCallsOnAlert(t *testing.T) {
 		},
 	})
 	write := func(value float64) {
-		require.NoError(t, db.Write(t.Context(), Sample{Name: "temperature", Labels: Labels{"room": "attic"}, Value: value}))
+		require.NoError(t, db.Write(t.Context(), Sample{Name: "temperature", Labels: Labels{"room": "attic"}, Time: time.Now(), Value: value}))
 	}
 
 	write(35)

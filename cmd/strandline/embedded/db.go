@@ -17,6 +17,8 @@ type DB struct {
 	notifier *notifier  // nil without Options.OnAlert
 	failed   chan error // receives a failure of the storage
 
+	timestamps *timestamper
+
 	requestClose func()        // closes closing, and is idempotent
 	closing      chan struct{} // closed by Close, or after a failure
 	closed       chan struct{} // closed when err is set
@@ -80,8 +82,8 @@ func (db *DB) Wait() error {
 	return db.err
 }
 
-// Close waits for the requests in progress, ends the live queries and releases the directory. It is idempotent.
-// Samples that Write has stored are safe even if the program exits without Close.
+// Close stores the metrics of Options.Gatherer a last time, waits for the requests in progress, ends the live queries and
+// releases the directory. It is idempotent. Samples that Write has stored are safe even if the program exits without Close.
 func (db *DB) Close() error {
 	db.requestClose()
 	return db.Wait()

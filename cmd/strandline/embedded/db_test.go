@@ -198,6 +198,19 @@ func TestOnlyTheProgramsMetricsAreStored(t *testing.T) {
 	}
 }
 
+func TestCloseGathersALastTime(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	requests := prometheus.NewCounter(prometheus.CounterOpts{Name: "requests_total"})
+	registry.MustRegister(requests)
+	dir := t.TempDir()
+	db := open(t, dir, Options{Gatherer: registry})
+	awaitResult(t, db, "requests_total == 0")
+
+	requests.Add(7)
+	require.NoError(t, db.Close())
+	require.Equal(t, 7.0, awaitResult(t, open(t, dir, Options{}), "requests_total")[0].Value)
+}
+
 // lastWatchError returns the last error of a live query that ends without being canceled.
 func lastWatchError(t *testing.T, db *DB, expr string) (last error) {
 	for _, err := range db.Watch(t.Context(), expr, time.Second) {
@@ -220,7 +233,7 @@ func TestWatch(t *testing.T) {
 			cancel()
 			continue
 		}
-		require.NoError(t, db.Write(ctx, Sample{Name: "level", Value: 2}))
+		require.NoError(t, db.Write(ctx, Sample{Name: "level", Time: time.Now(), Value: 2}))
 	}
 
 	var last error

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	commonmodel "github.com/prometheus/common/model"
@@ -71,6 +72,7 @@ func (db *DB) start(dir string, o *Options) error {
 	db.core.Rules.Catalog.SetDefaults(db.core.Query.Parser(), rules.Defaults{Interval: ruleInterval})
 	db.core.Rules.Catalog.SetConfigured(groups)
 	db.core.SLO.Set(objectives)
+	db.timestamps = &timestamper{now: time.Now, storage: storage.Reader()}
 	db.core.ServeInProcess()
 	return nil
 }

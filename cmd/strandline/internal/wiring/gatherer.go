@@ -1,7 +1,6 @@
 package wiring
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,7 +18,6 @@ var errGatherTimeout = fmt.Errorf("the Gatherer option has not returned within %
 // timedGatherer fails instead of waiting for a blocked collector, so that the scrape stores an up sample of 0, and the server
 // can stop. It is not safe for concurrent use.
 type timedGatherer struct {
-	ctx     context.Context
 	next    prometheus.Gatherer
 	overdue <-chan gathered // of a call that has timed out, or nil
 }
@@ -43,8 +41,6 @@ func (g *timedGatherer) Gather() ([]*dto.MetricFamily, error) {
 	select {
 	case r := <-result:
 		return r.families, r.err
-	case <-g.ctx.Done():
-		return nil, g.ctx.Err()
 	case <-time.After(gatherTimeout):
 		g.overdue = result
 		return nil, errGatherTimeout

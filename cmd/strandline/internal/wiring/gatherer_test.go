@@ -1,7 +1,6 @@
 package wiring
 
 import (
-	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,11 +12,10 @@ import (
 
 func TestBlockedGathererFailsAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
 		proceed := make(chan struct{}, 2)
 		defer close(proceed)
 		var calls atomic.Int64
-		g := &timedGatherer{ctx: ctx, next: prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		g := &timedGatherer{next: prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 			families := make([]*dto.MetricFamily, calls.Add(1))
 			<-proceed
 			return families, nil
@@ -34,9 +32,5 @@ func TestBlockedGathererFailsAndRecovers(t *testing.T) {
 		families, err := g.Gather()
 		require.NoError(t, err)
 		require.Len(t, families, 2, "the result of the overdue call is outdated")
-
-		cancel()
-		_, err = g.Gather()
-		require.ErrorIs(t, err, context.Canceled)
 	})
 }

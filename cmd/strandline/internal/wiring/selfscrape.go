@@ -38,13 +38,18 @@ func (c *Core) newSelfScrape() *server.SelfScrape {
 }
 
 // newHostScrape returns the scrape of Options.Gatherer. It is separate from the self-scrape, so that a slow collector
-// cannot delay the server's own metrics, and so that the program's series are subject to all limits.
+// cannot delay the server's own metrics, and so that the program's series are subject to all limits. ctx is canceled when
+// the server stops.
 func (c *Core) newHostScrape(ctx context.Context) *server.SelfScrape {
-	var g prometheus.Gatherer = &timedGatherer{ctx: ctx, next: c.o.Gatherer}
+	var g prometheus.Gatherer = &timedGatherer{next: c.o.Gatherer}
 	if c.o.StoreOwnMetrics {
 		g = withoutProcessMetrics(g, c.o.Registry)
 	}
-	return c.newScrape(hostJob, g, c.Appender())
+
+	scrape := c.newScrape(hostJob, g, c.Appender())
+	// The scrape also ends when a primary becomes the standby, which must not write.
+	scrape.Exiting = func() bool { return ctx.Err() != nil }
+	return scrape
 }
 
 // selfScrapeFeature periodically stores the metrics of the server, and those of the program that embeds it.
