@@ -3,6 +3,7 @@ package collect
 import (
 	"cmp"
 	"errors"
+	"fmt"
 
 	prometheusconfig "github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -62,6 +63,10 @@ func Load(settings *config.Config) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := settings.CheckPrometheusFile(file.Settings); err != nil {
+		return nil, fmt.Errorf("config.file: %w", err)
+	}
+
 	c := &Config{
 		Settings: settings.WithPrometheusFile(file.Settings),
 		Warnings: file.Warnings,

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,8 +25,41 @@ type PrometheusFile struct {
 	Alerting map[string]string
 	// RemoteWrite has the contents of each entry of remote_write by name, for Config.Shared. They can include secrets.
 	RemoteWrite map[string]string
+	// SkipsRemoteWrite is set if remote_write has an entry, but the remote-write setting is off.
+	SkipsRemoteWrite bool
+	// Retention is storage.tsdb.retention.time, or 0 if the file does not set it.
+	Retention time.Duration
+	// LimitsSize is set if storage.tsdb.retention has a size or a percentage.
+	LimitsSize bool
 	// Ignored has a message for each part of the file that has no effect.
 	Ignored []string
+}
+
+// CheckPrometheusFile returns an error for each part of f that has no effect by default, if ignoring it would lose samples
+// and no setting confirms that. f can be nil.
+func (c *Config) CheckPrometheusFile(f *PrometheusFile) error {
+	if f == nil {
+		return nil
+	}
+	var errs []error
+
+	// Neither default is safe: the receivers would get nothing, or every sample twice while Prometheus still runs.
+	if f.SkipsRemoteWrite && !c.IsSet("remote-write") {
+		errs = append(errs, fmt.Errorf("%s has a remote_write section; set --remote-write to send samples to its receivers, "+
+			"or --remote-write=false to ignore it, for example while Prometheus still sends them", c.ConfigFile))
+	}
+
+	// The retention of the file is not applied, because it is meant for the history and the disk of another server.
+	if f.Retention > c.Retention && !c.IsSet("retention") {
+		errs = append(errs, fmt.Errorf("%s: storage.tsdb.retention.time is ignored, and the default retention is only %v; "+
+			"set --retention=%v to keep samples as long as Prometheus does, or set another duration",
+			c.ConfigFile, model.Duration(c.Retention), model.Duration(f.Retention)))
+	}
+	if f.LimitsSize && !c.IsSet("retention-bytes") {
+		errs = append(errs, fmt.Errorf("%s: the size limit in storage.tsdb.retention is ignored, so the disk could fill up; "+
+			"set --retention-bytes to a size, or to 0 for no limit", c.ConfigFile))
+	}
+	return errors.Join(errs...)
 }
 
 // WithPrometheusFile returns a copy of c that includes the settings of f, or c itself if f is nil. Lists are

@@ -52,7 +52,7 @@ func topic(name string, settings []Setting) []Setting {
 func serving() []Setting {
 	return []Setting{
 		{Name: "config.file", Type: "path", Reloadable: true, Help: "Prometheus configuration file whose scrape jobs, rule files, alerting section, external labels and evaluation settings the server applies. Cannot be combined with scrape-config.", set: file(func(c *Config) *string { return &c.ConfigFile }, true)},
-		{Name: "remote-write", Type: "bool", Default: "false", Reloadable: true, Switch: true, Help: "Send samples to the receivers in the `remote_write` section of config.file. By default, that section is ignored.", set: boolean(func(c *Config) *bool { return &c.RemoteWrite })},
+		{Name: "remote-write", Type: "bool", Default: "false", Reloadable: true, Switch: true, Help: "Send samples to the receivers in the `remote_write` section of config.file. If the file has that section, this must be set; false ignores the section.", set: boolean(func(c *Config) *bool { return &c.RemoteWrite })},
 		{Name: "config.auto-reload", Type: "bool", Default: "false", Switch: true, Help: "Reload the configuration automatically when the settings file, a Prometheus configuration file, a rule file or a file of `oidc-providers` changes.", set: boolean(func(c *Config) *bool { return &c.AutoReload })},
 		{Name: "config.auto-reload-interval", Type: "duration", Default: "5s", Help: "Interval at which token files are checked for changes and, with `config.auto-reload`, the files of the configuration.", set: duration(func(c *Config) *time.Duration { return &c.AutoReloadInterval }, false)},
 		{Name: "data", Type: "path", Default: "./data", Help: "Data directory.", set: file(func(c *Config) *string { return &c.Data }, false)},

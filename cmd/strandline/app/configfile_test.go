@@ -30,7 +30,7 @@ global:
   rule_query_offset: 3s
   external_labels: {region: "${TEST_REGION}-1", list: "a,$$b", unset: $TEST_UNSET}
 rule_files: [a.yml, missing.yml]
-remote_write: [{url: "http://u:hunter2@example.invalid"}]
+remote_read: [{url: "http://u:hunter2@example.invalid"}]
 `)
 	}
 	s := load("")
@@ -40,7 +40,7 @@ remote_write: [{url: "http://u:hunter2@example.invalid"}]
 	require.Equal(t, map[string]string{"region": "eu-1", "list": "a,$b"}, inEffect.ExternalLabels.Map())
 	require.Equal(t, 7*time.Second, inEffect.RuleInterval)
 	require.Contains(t, inEffect.YAML(), "rule-interval: '7s'")
-	require.Regexp(t, `^.*remote_write is ignored.*\n.*TEST_UNSET is not set\n.*no file matches ".*missing.yml"$`, strings.Join(inEffect.Warnings(), "\n"))
+	require.Regexp(t, `^.*remote_read is not supported.*\n.*TEST_UNSET is not set\n.*no file matches ".*missing.yml"$`, strings.Join(inEffect.Warnings(), "\n"))
 
 	s = load("rule-interval: 1m\nrule-query-offset: 3s\nexternal-labels: region=us,zone=a\nrule-files: [DIR/a.yml, DIR/b.yml]")
 	require.Len(t, s.groups, 2)
@@ -50,6 +50,36 @@ remote_write: [{url: "http://u:hunter2@example.invalid"}]
 
 	_, err := config.Load([]byte("config.file: a\nscrape-config: b"), nil)
 	require.ErrorContains(t, err, "set only one")
+}
+
+func TestSectionsThatRequireASetting(t *testing.T) {
+	const receiver = "remote_write: [{url: 'http://example.invalid/write'}]"
+	for _, c := range []struct{ file, settings, wantErr string }{
+		{receiver, "", "set --remote-write to send samples to its receivers, or --remote-write=false"},
+		{receiver, "remote-write: true", ""},
+		{receiver, "remote-write: false", ""},
+		{receiver, "isolated: true", ""},
+		{"remote_write: {url: 'http://example.invalid/write'}", "", "--remote-write=false"},
+		{"remote_write: []", "", ""},
+		{"remote_write:", "", ""},
+		{"storage: {tsdb: {retention: {time: 5y}}}", "", "set --retention=5y"},
+		{"storage: {tsdb: {retention: {time: 5y}}}", "retention: 395d", ""},
+		{"storage: {tsdb: {retention: {time: 15d}, out_of_order_time_window: 1d}}", "", ""},
+		{"storage: {tsdb: {retention: {size: 10GB}}}", "", "set --retention-bytes"},
+		{"storage: {tsdb: {retention: {percentage: 80}}}", "", "set --retention-bytes"},
+		{"storage: {tsdb: {retention: {size: 10GB}}}", "retention-bytes: 0", ""},
+	} {
+		file := filepath.Join(t.TempDir(), "p.yml")
+		require.NoError(t, os.WriteFile(file, []byte(c.file), 0o600))
+		settings, err := config.Load([]byte(c.settings), map[string]string{"config.file": file})
+		require.NoError(t, err)
+
+		if c.wantErr == "" {
+			require.NoError(t, Check(settings), "%+v", c)
+		} else {
+			require.ErrorContains(t, Check(settings), c.wantErr, "%+v", c)
+		}
+	}
 }
 
 func TestWarningWithoutSelfAlerts(t *testing.T) {
@@ -123,7 +153,7 @@ alerting:
 %s`, name, receiver.Listener.Addr(), more))
 	}
 	write("rules.yml", fmt.Sprintf(alwaysFiring, "g"))
-	configure("first", "remote_write: [{url: 'http://example.invalid'}]")
+	configure("first", "remote_read: [{url: 'http://example.invalid'}]")
 	flags := testFlags(t.TempDir(), "config.file", filepath.Join(dir, "prometheus.yml"), "alert-resend-delay", "1ms", "self-scrape-interval", "0")
 	addr, stop := runServer(t, Config{Log: t.Output(), Settings: func() (*config.Config, error) {
 		text, err := os.ReadFile(filepath.Join(dir, "strandline.yml"))
@@ -139,11 +169,12 @@ alerting:
 	}
 	awaitAlert("/setting-first", `"site":"first"`)
 	awaitAlert("/file-first", `"site":"first","via":"file"`)
-	require.Contains(t, get("/api/v1/notifications"), "remote_write is ignored")
+	require.Contains(t, get("/api/v1/notifications"), "remote_read is not supported")
 
-	configure("second", "unknown: 1")
-	res, _ := f.request("POST", "/-/reload", "")
+	configure("second", "remote_write: [{url: 'http://example.invalid'}]")
+	res, text := f.request("POST", "/-/reload", "")
 	require.Equal(t, http.StatusInternalServerError, res.StatusCode)
+	require.Contains(t, text, "--remote-write=false")
 	require.NotContains(t, get("/api/v1/alertmanagers"), "second")
 
 	configure("second", "")

@@ -17,9 +17,9 @@ import (
 func TestRemoteWriteRequiresItsSetting(t *testing.T) {
 	const file = "config.file: DIR/p.yml\n"
 	const valid = "remote_write: [{url: 'http://ann:hunter2@example.invalid/write?key=hunter2'}]"
-	s := loadWithFiles(t, file, "p.yml", "remote_write: [{unknown: 1}]")
+	s := loadWithFiles(t, file+"remote-write: false", "p.yml", "remote_write: [{unknown: 1}]")
 	require.Empty(t, s.collection.RemoteWrite)
-	require.Contains(t, s.Ignored()[0], "enable the remote-write setting")
+	require.Empty(t, s.Warnings())
 	require.Empty(t, loadWithFiles(t, file+"remote-write: true\nisolated: true", "p.yml", valid).collection.RemoteWrite)
 
 	s = loadWithFiles(t, file+"remote-write: true", "p.yml", valid)
@@ -29,9 +29,10 @@ func TestRemoteWriteRequiresItsSetting(t *testing.T) {
 
 func TestInvalidRemoteWrite(t *testing.T) {
 	for section, want := range map[string]string{
-		"[{url: 'http://a/w', unknown: 1}]": `unknown key "unknown"`,
-		"[{url: 'a/w'}]":                    "url must begin with",
-		"[null]":                            "the entry is empty",
+		"[{url: 'http://a/w', unknown: 1}]":                    `unknown key "unknown"`,
+		"[{url: 'a/w'}]":                                       "url must begin with",
+		"[{url: 'http://a/w', convert_nhcb_to_classic: true}]": "no classic histograms",
+		"[null]": "the entry is empty",
 		"[{url: 'http://a/w'}, {url: 'http://a/w'}]": "give each entry its own name",
 	} {
 		file := filepath.Join(t.TempDir(), "p.yml")

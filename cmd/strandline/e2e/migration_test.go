@@ -133,7 +133,7 @@ func migrateAndLeave(t *testing.T, old *oldSystem, ledger *migrationLedger) {
 	// Switch.
 	importHistory("--start", seconds(history))
 	s.terminate(t)
-	s = serveAt(t, addr, data, "--config.file="+old.config)
+	s = serveAt(t, addr, data, "--config.file="+old.config, "--remote-write=false")
 	awaitRestoredAlert(t, s.base, activeSince)
 	ledger.awaitNotification(t, true, 0)
 	importHistory("--start", seconds(history))

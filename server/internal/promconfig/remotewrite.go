@@ -27,16 +27,16 @@ type remoteWriteSection[T any] struct {
 }
 
 // loadRemoteWrite sets c.RemoteWrite from the text of the main file. A section that is not enabled is not
-// validated, because earlier releases started regardless of its contents.
+// validated, because it can use features that only Prometheus has.
 func (c *Config) loadRemoteWrite(path string, text []byte) error {
 	if !c.sources.RemoteWrite {
 		var f remoteWriteSection[any]
 		err := yaml.Unmarshal(text, &f)
-		if f.Entries != nil {
-			c.ignoref("%s: remote_write is ignored; to forward samples, enable the remote-write setting", path)
-		}
+		entries, isList := f.Entries.([]any)
+		c.Settings.SkipsRemoteWrite = len(entries) > 0 || !isList && f.Entries != nil
 		return err
 	}
+
 	var parsed remoteWriteSection[[]*config.RemoteWriteConfig]
 	if err := yaml.UnmarshalStrict(text, &parsed); err != nil {
 		return errors.New(explainYAMLError(err.Error()))
@@ -76,7 +76,8 @@ func (c *Config) addRemoteWrite(path string, entry *config.RemoteWriteConfig, ra
 		return errors.New("another entry has the same name, or the same host and path and no name; give each entry its own name")
 	}
 	if entry.ConvertNHCBToClassic {
-		c.ignoref("%s: remote_write %q: convert_nhcb_to_classic is not supported and is ignored", path, name)
+		return errors.New("convert_nhcb_to_classic is not supported, so the receiver would get no classic histograms; " +
+			"remove it, and set always_scrape_classic_histograms if the receiver needs them")
 	}
 	contents, err := yaml.Marshal(raw)
 	if err != nil {

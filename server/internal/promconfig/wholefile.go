@@ -1,6 +1,7 @@
 package promconfig
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -54,6 +55,9 @@ func (c *Config) loadWholeFile(path string, text []byte) error {
 	if err := c.loadRemoteWrite(path, text); err != nil {
 		return fmt.Errorf("%s: remote_write: %w", path, err)
 	}
+	if err := c.loadRetention(text); err != nil {
+		return fmt.Errorf("%s: storage: %w", path, err)
+	}
 	c.Settings.ExternalLabels = c.expandExternalLabels(path)
 	for _, pattern := range f.RuleFiles {
 		pattern = commonconfig.JoinDir(filepath.Dir(path), pattern)
@@ -70,6 +74,23 @@ func (c *Config) loadWholeFile(path string, text []byte) error {
 	if err := c.loadAlerting(&f.Alerting, filepath.Dir(path)); err != nil {
 		return fmt.Errorf("%s: alerting: %w", path, err)
 	}
+	return nil
+}
+
+// loadRetention records the retention of Prometheus in c.Settings. It does not validate the rest of the storage section.
+func (c *Config) loadRetention(text []byte) error {
+	var f struct {
+		Storage struct {
+			TSDB struct{ Retention config.TSDBRetentionConfig }
+		}
+	}
+	if err := yaml.Unmarshal(text, &f); err != nil {
+		return errors.New(explainYAMLError(err.Error()))
+	}
+
+	retention := f.Storage.TSDB.Retention
+	c.Settings.Retention = time.Duration(retention.Time)
+	c.Settings.LimitsSize = retention.Size > 0 || retention.Percentage > 0
 	return nil
 }
 

@@ -119,14 +119,15 @@ func TestStateMetricsResources(t *testing.T) {
 func TestInvalidMonitoringValues(t *testing.T) {
 	needTools(t)
 	for values, want := range map[string]string{
-		"monitoring.alerts.disabled={Typo}":                                                `unknown alert "Typo"`,
-		"monitoring.alerts.overrides.Typo.for=1m":                                          `unknown alert "Typo"`,
-		"monitoring.alertmanager.config.receivers[0].name=pager":                           `uses the receiver "default"`,
-		"monitoring.alertmanager.config.route.routes[0].routes[0].receiver=typo":           `uses the receiver "typo"`,
-		"prometheusConfig.scrape_configs[0].job_name=node-exporter":                        "has a job named node-exporter",
-		"existingConfigMap=c":                                                              "cannot be combined with existingConfigMap",
-		"auth.existingSecret=s":                                                            "set grafanaDataSource.tokenVariable",
-		"persistence.retentionPercent=100":                                                 "retentionPercent",
+		"monitoring.alerts.disabled={Typo}":                                      `unknown alert "Typo"`,
+		"monitoring.alerts.overrides.Typo.for=1m":                                `unknown alert "Typo"`,
+		"monitoring.alertmanager.config.receivers[0].name=pager":                 `uses the receiver "default"`,
+		"monitoring.alertmanager.config.route.routes[0].routes[0].receiver=typo": `uses the receiver "typo"`,
+		"prometheusConfig.remote_write[0].url=http://example.invalid":            "set config.remote-write=true",
+		"prometheusConfig.scrape_configs[0].job_name=node-exporter":              "has a job named node-exporter",
+		"existingConfigMap=c":              "cannot be combined with existingConfigMap",
+		"auth.existingSecret=s":            "set grafanaDataSource.tokenVariable",
+		"persistence.retentionPercent=100": "retentionPercent",
 		"persistence.retentionPercent=80,objectStore.url=s3://b,objectStore.tierAfter=60d": "also counts and deletes the blocks in the bucket",
 	} {
 		out, err := render("monitoring.enabled=true," + values)

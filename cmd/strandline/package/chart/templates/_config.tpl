@@ -70,6 +70,9 @@
 {{/* prometheus.yml */}}
 {{- define "strandline.prometheusConfig" -}}
 {{- $c := deepCopy .Values.prometheusConfig }}
+{{- if and $c.remote_write (kindIs "invalid" (index .Values.config "remote-write")) }}{{/* The server would not start. */}}
+{{- fail "prometheusConfig has remote_write; set config.remote-write=true to send samples to its receivers, or false to ignore it" }}
+{{- end }}
 {{- $jobs := $c.scrape_configs | default list }}
 {{- range $key, $component := dict "kubeStateMetrics" "kube-state-metrics" "nodeExporter" "node-exporter" "alertmanager" "alertmanager" }}
 {{- if include "strandline.installs" (list $ $key) }}
