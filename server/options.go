@@ -40,8 +40,10 @@ type Options struct {
 	// nil, the URL of each request is used.
 	ExternalURL *url.URL
 	// TenantLabel is the label to which the headers X-Scope-OrgID and THANOS-TENANT are mapped. If it is
-	// empty, they are ignored.
+	// empty, only the first tenant that writes is served; see Server.SetRecords.
 	TenantLabel string
+	// SyncRecords waits until this node has all records that the cluster has committed. Default: it returns immediately.
+	SyncRecords func(context.Context) error
 	// AccessDiffers reports whether more nodes of the cluster have another value of an access setting than have this
 	// node's. If permissive is set, this node's value restricts nothing, and a tie counts too. The server rejects
 	// the requests whose scope depends on such a setting. It is optional.
@@ -98,6 +100,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Audit == nil {
 		o.Audit = slog.New(slog.DiscardHandler)
+	}
+	if o.SyncRecords == nil {
+		o.SyncRecords = func(context.Context) error { return nil }
 	}
 	if o.MaxBody == 0 {
 		o.MaxBody = 32 << 20

@@ -151,12 +151,12 @@ func (s *Server) serve(rc *fasthttp.RequestCtx, path string, m routing.Match) {
 		return
 	}
 
-	// 7. Budget (tenants.go for writes, reads.go for others), and 8. handler (mount.go).
+	// 7. Budget (tenants.go for writes, reads.go for others), 8. first tenant (firsttenant.go), and 9. handler (mount.go).
 	dispatch := func() { s.dispatch(rc, m) }
 	switch {
 	case r.Role == auth.Write:
 		s.withinWriteLimits(rc, r, func() {
-			if s.awaitHandler(rc, path, m) {
+			if s.admitFirstTenant(rc, path, r) && s.awaitHandler(rc, path, m) {
 				dispatch()
 			}
 		})
@@ -164,7 +164,11 @@ func (s *Server) serve(rc *fasthttp.RequestCtx, path string, m routing.Match) {
 	case r.Role == routing.Public:
 		dispatch()
 	default:
-		s.withinReadBudget(rc, r, dispatch)
+		s.withinReadBudget(rc, r, func() {
+			if s.admitFirstTenant(rc, path, r) {
+				dispatch()
+			}
+		})
 	}
 	s.auditOutcome(rc, path, r, id)
 }

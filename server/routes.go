@@ -14,7 +14,19 @@ var definitions string
 
 // ownRoutes returns the routes that a Server handles itself.
 func (s *Server) ownRoutes() []routing.Route {
-	return slices.Concat(s.clientRoutes(), s.uiRoutes(), s.lifecycleRoutes())
+	return slices.Concat(s.clientRoutes(), s.uiRoutes(), s.tenantRoutes(), s.lifecycleRoutes())
+}
+
+func (s *Server) tenantRoutes() []routing.Route {
+	return routing.Declare(routing.Administration, definitions, []routing.Route{
+		{
+			Methods: []string{"DELETE"}, Path: "/api/v1/admin/first_tenant",
+			Summary: "Reset the only tenant that a server without tenant-label serves. The next write with a tenant header sets it again",
+			Role:    auth.Admin, Group: "admin",
+			Status:  204,
+			Handler: s.resetFirstTenant,
+		},
+	})
 }
 
 // clientRoutes returns the routes of the browser client. Package web serves the module.

@@ -90,10 +90,14 @@ func (s *Server) headerScope(rc *fasthttp.RequestCtx, r *routing.Route) (*scope.
 		return nil, err
 	}
 
-	tenants, err := s.tenantsOf(rc, r)
+	tenants, err := s.tenantsOf(rc, r.Role == auth.Write)
 	if err != nil {
 		return nil, err
 	}
+	if s.o.TenantLabel == "" { // The first tenant has all series; see admitFirstTenant.
+		tenants = nil
+	}
+
 	policies, err := labelPolicies(&rc.Request.Header)
 	if err != nil {
 		return nil, fmt.Errorf("invalid header %s: %w", headerLabelPolicy, err)
@@ -136,26 +140,30 @@ func checkScopeHeaders(h *fasthttp.RequestHeader) error {
 	return nil
 }
 
-// tenantsOf returns the distinct tenants in the headers of a request, or nil if there is no tenant label.
-func (s *Server) tenantsOf(rc *fasthttp.RequestCtx, r *routing.Route) ([]string, error) {
+// tenantsOf returns the distinct tenants in the headers of a request.
+func (s *Server) tenantsOf(rc *fasthttp.RequestCtx, isWrite bool) ([]string, error) {
 	values := append(texts(rc.Request.Header.PeekAll(headerOrgID)), texts(rc.Request.Header.PeekAll(headerThanosTenant))...)
-	if values = slices.Compact(values); len(values) == 0 {
+	becomesLabel := s.o.TenantLabel != ""
+	if !becomesLabel {
+		values = slices.DeleteFunc(values, func(value string) bool { return value == "" })
+	}
+
+	values = slices.Compact(values)
+	if len(values) == 0 {
 		return nil, nil
-	} else if s.o.TenantLabel == "" {
-		if r.Role == auth.Write {
-			s.ignored.note(rc, s.o.Logger, values[0])
-		}
-		return nil, nil
-	} else if len(values) > 1 {
+	}
+	if len(values) > 1 {
 		return nil, fmt.Errorf("invalid tenant header: it has the conflicting values %.150q and %.150q", values[0], values[1])
 	}
+
 	tenants := slices.Compact(slices.Sorted(strings.SplitSeq(values[0], "|")))
 	for _, t := range tenants {
-		if len(t) > 150 || t == "." || t == ".." || !tenantID.MatchString(t) {
+		isValid := len(t) <= 150 && t != "." && t != ".." && tenantID.MatchString(t)
+		if becomesLabel && !isValid {
 			return nil, fmt.Errorf("invalid tenant header: %.150q is not 1 to 150 letters, digits or characters of !-_.*'()", t)
 		}
 	}
-	if len(tenants) > 1 && r.Role == auth.Write {
+	if len(tenants) > 1 && isWrite {
 		return nil, fmt.Errorf("invalid tenant header: a write requires one tenant, got %.150q", values[0])
 	}
 	return tenants, nil

@@ -1,12 +1,8 @@
 package server
 
 import (
-	"bytes"
-	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
@@ -75,37 +71,13 @@ func TestRequestScope(t *testing.T) {
 	}
 }
 
-func TestSecondTenantIsReported(t *testing.T) {
-	for _, header := range []string{"X-Scope-OrgID: ", "THANOS-TENANT: "} {
-		var log bytes.Buffer
-		s, err := New(&Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		require.NoError(t, err)
-		for i, tenant := range []string{"a", "", "a", "b", "c"} {
-			require.Empty(t, scopeOfRequest(s, auth.Identity{}, "/write", "", header+tenant))
-			require.Equal(t, i/3, strings.Count(log.String(), "tenant header is ignored"))
-			require.Len(t, s.Notifications(), i/3)
-		}
-		require.Equal(t, `{__name__="m"}`, scopeOfRequest(s, auth.Identity{}, "/api/v1/query", "", header+"a\nX-Prom-Label-Policy: b:m"))
-	}
-}
-
-func TestOnlyRecentWritesReportTenants(t *testing.T) {
-	s, err := New(&Options{Logger: slog.New(slog.DiscardHandler)})
+func TestRequestScopeWithoutTenantLabel(t *testing.T) {
+	s, err := New(nil)
 	require.NoError(t, err)
-	request := func(uri, tenant string) { scopeOfRequest(s, auth.Identity{}, uri, "", "X-Scope-OrgID: "+tenant) }
-	synctest.Test(t, func(t *testing.T) {
-		request("/write", "a")
-		request("/api/v1/query", "b")
-		request("/write", "a")
-		require.Empty(t, s.Notifications())
-
-		for _, tenant := range []string{"b", "a", "b"} {
-			request("/write", tenant)
-			time.Sleep(tenantReportLife - time.Second)
-			require.Len(t, s.Notifications(), 1)
-		}
-		request("/write", "b")
-		time.Sleep(time.Second)
-		require.Empty(t, s.Notifications())
-	})
+	for _, headers := range []string{"X-Scope-OrgID: a", "THANOS-TENANT: a/b", "X-Scope-OrgID:"} {
+		require.Empty(t, scopeOfRequest(s, auth.Identity{}, "/write", "", headers))
+	}
+	require.Contains(t, scopeOfRequest(s, auth.Identity{}, "/write", "", "X-Scope-OrgID: a|b"), "a write requires one tenant")
+	require.Contains(t, scopeOfRequest(s, auth.Identity{}, "/write", "", "X-Scope-OrgID: a\nTHANOS-TENANT: b"), "conflicting values")
+	require.Equal(t, `{__name__="m"}`, scopeOfRequest(s, auth.Identity{}, "/api/v1/query", "", "X-Scope-OrgID: a\nX-Prom-Label-Policy: b:m"))
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/bodypool"
+	"github.com/strandline-db/strandline/server/internal/firsttenant"
 	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/internal/writeoutcome"
@@ -55,7 +57,9 @@ type Server struct {
 	writes         *writeoutcome.Recorder
 	rejectedWrites *rejectlog.Logger
 	slowBodies     *semaphore.Weighted // see Options.SlowBodyBytes
-	ignored        ignoredTenants
+
+	firstTenants atomic.Pointer[firsttenant.Registry] // nil until SetRecords
+	setRecords   sync.Once
 }
 
 // New validates the options and returns a Server, which responds with 503 until it is mounted.
@@ -175,7 +179,14 @@ func (s *Server) Shutdown(ctx context.Context) error { return s.http.ShutdownWit
 // concurrent use.
 func (s *Server) Access(ctx *fasthttp.RequestCtx) func() bool {
 	id := auth.Of(ctx)
+	tenants, hasTenants := s.unlabeledTenants(ctx, false)
+
 	return func() bool {
+		// The connection can be older than the first write of another tenant.
+		if hasTenants && !s.firstTenants.Load().Allows(tenants) {
+			return false
+		}
+
 		a, k := s.auth.Load(), s.sessions.Load()
 		return a == nil || a.Holds(id, auth.Read) && (k == nil || k.Holds(id))
 	}

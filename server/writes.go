@@ -12,6 +12,11 @@ import (
 // credentialKey is the user value of a write that holds the name of its user or token, even if that was rejected.
 type credentialKey struct{}
 
+// storesSamples reports whether a request is a write of a sender, and not a health check or a deletion.
+func storesSamples(rc *fasthttp.RequestCtx, r *routing.Route) bool {
+	return r.Group == groupWrite && (rc.IsPost() || rc.IsPut())
+}
+
 // recordWrite counts the outcome of a request if it is a write. A remote write request is one even at a wrong URL, or
 // after a redirect has changed its method.
 func (s *Server) recordWrite(rc *fasthttp.RequestCtx, r *routing.Route) {
@@ -19,7 +24,7 @@ func (s *Server) recordWrite(rc *fasthttp.RequestCtx, r *routing.Route) {
 
 	// The remaining routes with the role write serve a standby or a forwarding server, which have their own alerts.
 	switch {
-	case r.Group == groupWrite && (isRemoteWrite || rc.IsPost() || rc.IsPut()):
+	case storesSamples(rc, r), r.Group == groupWrite && isRemoteWrite:
 		credential, _ := rc.UserValue(credentialKey{}).(string)
 		s.writes.Record(rc, credential, writeoutcome.Of(rc))
 	case r.Role != auth.Write && isRemoteWrite, s.isUnknown(r) && writeoutcome.IsMisdirected(rc):

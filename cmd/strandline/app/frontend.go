@@ -76,6 +76,9 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 		env.log.Warn("connections are limited to fewer than max-connections because half of the open file limit is reserved for storage; raise ulimit -n",
 			"connections", o.MaxConns, "open_files", maxOpenFiles())
 	}
+	if c.ClusterNode != "" {
+		o.SyncRecords = env.syncMetadata
+	}
 	if env.traces != nil {
 		o.Tracer = env.traces
 	}

@@ -43,7 +43,6 @@ func (f *nodeFeature) Problems() []condition.Problem {
 		tierProblems(&stats.Tier),
 		backupProblems(db.ObjectStatus()),
 		teamProblems(f.server.Authenticator(), loaded),
-		condition.TenantHeaderIgnored.From(f.server.Notifications()),
 		condition.SenderRejected.From(rejected),
 		condition.SamplesRefused.From(partlyRejected),
 		condition.SenderThrottled.From(throttled),

@@ -47,7 +47,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite, "JobPostponed": crashTierUploads,
 		"WebhookBehind": breakWebhook, "ScrapesSkipped": scrapeTooManyTargets, "DiscoveryFails": breakDiscovery,
 		"RetentionReductionPending": shortenRetention, "RetentionNotApplied": restoreOverSizeLimit, "ObjectsReplaced": restoreSnapshotOfTier,
-		"KafkaSamplesMissing": shareKafkaGroup, "SeriesShared": mergeResources, "TenantHeaderIgnored": sendTenantHeaders,
+		"KafkaSamplesMissing": shareKafkaGroup, "SeriesShared": mergeResources,
 		"TeamUnscoped": omitScopeOfTeam, "NoAlertmanager": discoverNoAlertmanager, "RuleResultsOutdated": sendTooLateForRepair,
 		"RemoteWriteIncomplete": renameFailingDestination, "RemoteWriteMixesMetrics": forwardOwnMetrics,
 		"PrimaryUnreachable": killPrimary, "StandbyStopped": omitSettingOfStandby, "StandbyDiffers": changeSettingOfStandby,

@@ -107,21 +107,6 @@ func mergeResources(t *testing.T, d *drill) {
 	d.restart(t, s, dir)
 }
 
-func sendTenantHeaders(t *testing.T, d *drill) {
-	dir := t.TempDir()
-	s := d.single(t, dir)
-	for _, tenant := range []string{"a", "b"} {
-		req, err := http.NewRequest(http.MethodPost, s.base+"/api/v1/import", strings.NewReader("m 1\n"))
-		require.NoError(t, err)
-		req.Header.Set("X-Scope-OrgID", tenant)
-		res, err := http.DefaultClient.Do(req)
-		status, body := answered(t, res, err)
-		require.Equal(t, http.StatusNoContent, status, body)
-	}
-	d.fires(t)
-	d.restart(t, s, dir, "--tenant-label=tenant")
-}
-
 func omitScopeOfTeam(t *testing.T, d *drill) {
 	file := filepath.Join(t.TempDir(), "strandline.yml")
 	write(t, file, "log-level: info")

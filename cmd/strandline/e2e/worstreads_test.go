@@ -53,6 +53,7 @@ func worstParameters() []worstInput {
 	add(http.MethodGet, http.StatusBadRequest, "admin/drops/dry_run", "metric", "label")
 	add(http.MethodPost, http.StatusBadRequest, "admin/drops", "metric", "label")
 	add(http.MethodDelete, http.StatusBadRequest, "admin/drops", "metric", "label")
+	add(http.MethodDelete, http.StatusNoContent, "admin/first_tenant")
 	add(http.MethodDelete, http.StatusNotFound, "silences/unknown")
 	add(http.MethodGet, http.StatusNoContent, "notifications/live /ping")
 	add(http.MethodGet, http.StatusNotFound, "alerts/subscribe/unknown dashboards/unknown login")

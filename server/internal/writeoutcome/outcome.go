@@ -20,7 +20,8 @@ const (
 
 	// Senders retry after these.
 	Quota       Outcome = "quota"
-	Deferred    Outcome = "deferred" // an import must wait for a flush, which is normal
+	OtherTenant Outcome = "other_tenant" // not the first tenant of a server without a tenant label
+	Deferred    Outcome = "deferred"     // an import must wait for a flush, which is normal
 	Unavailable Outcome = "unavailable"
 	Failed      Outcome = "failed"
 	OtherBucket Outcome = "other_bucket" // a point would overwrite one of another InfluxDB bucket
@@ -45,6 +46,8 @@ func (o Outcome) explanation() string {
 		return "the content type or encoding is not supported"
 	case Invalid:
 		return "the requests cannot be decoded"
+	case OtherTenant:
+		return "another tenant has written first, and tenant-label is not set"
 	case Quota:
 		return "a per-client or tenant limit is exceeded"
 	}

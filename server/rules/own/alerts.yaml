@@ -552,13 +552,6 @@ groups:
     annotations:
       summary: "A team has no scope, so it has access to all series."
       description: "Add its scope, or confirm this with `scope: everything`. See `strandline manual teams`."
-  - alert: StrandlineTenantHeaderIgnored
-    expr: >-
-      max without (condition, instance, node) (strandline_condition_active{condition="StrandlineTenantHeaderIgnored"} == 1)
-    labels: {severity: warning}
-    annotations:
-      summary: "Writers specify different tenants, but the tenant header is ignored, so they share all series."
-      description: "Set tenant-label to separate them and restart the server, or remove the header from the writers. The alert resolves 15 minutes after the last such write."
   - alert: StrandlineTierFull
     expr: >-
       max without (tier) (strandline_tier_full) == 1 unless strandline_read_only == 1

@@ -78,6 +78,9 @@ var tables = []declaration{
 	// The default labels that a store of an older version has adopted.
 	{"creation/adopted/", backedUp, restored, mirroredAsState},
 
+	// The tenant whose series a server without a tenant label has.
+	{"rules/first-tenant/", backedUp, restored, mirroredAsState},
+
 	// Drops of metrics and labels.
 	{"drops/", backedUp, restored, mirroredAsDocument},
 	{"drop-changes/", backedUp, restored, mirroredAsState},

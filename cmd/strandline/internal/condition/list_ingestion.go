@@ -111,13 +111,4 @@ var (
 		summary:     "Several senders write to the same series, so samples are lost, and sums and rates are wrong.",
 		remedy:      "The notifications in the web UI show an example. Give each Prometheus or agent its own external labels, and each OpenTelemetry process its own service.instance.id. See `strandline manual ingestion`.",
 	})
-
-	TenantHeaderIgnored = declare(Condition{
-		name:        "StrandlineTenantHeaderIgnored",
-		severity:    warning,
-		scope:       perCluster,
-		primaryOnly: true,
-		summary:     "Writers specify different tenants, but the tenant header is ignored, so they share all series.",
-		remedy:      "Set tenant-label to separate them and restart the server, or remove the header from the writers. The alert resolves 15 minutes after the last such write.",
-	})
 )

@@ -61,6 +61,7 @@ func (c *Core) features() []Feature {
 	}
 	main := []Feature{
 		pushFeature{},
+		firstTenantFeature{},
 		&c.storage,
 		&c.API,
 		&c.waste,

@@ -126,14 +126,14 @@ func (c *Core) StartIngest(db *engine.Starting, o *ingest.Options) (err error) {
 	return err
 }
 
-// MountWrites installs the handlers of the write endpoints, and applies the stored drops until ShutdownServer.
+// MountWrites installs the handlers of the write endpoints, and applies the stored records to them until ShutdownServer.
 func (c *Core) MountWrites(db *engine.Starting) error {
-	c.stopDrops = Background(func(ctx context.Context) { c.watchDrops(ctx, db) })
+	c.stopDrops = Background(func(ctx context.Context) { c.applyRecords(ctx, db) })
 	return c.HTTP.MountWriteFeatures(writeRoutes{c})
 }
 
-// watchDrops applies the stored drops to the write path, starting before the first write during WAL replay.
-func (c *Core) watchDrops(ctx context.Context, db *engine.Starting) {
+// applyRecords applies the first tenant and the stored drops to the write path, starting before the first write during WAL replay.
+func (c *Core) applyRecords(ctx context.Context, db *engine.Starting) {
 	store, err := db.Records(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -141,6 +141,8 @@ func (c *Core) watchDrops(ctx context.Context, db *engine.Starting) {
 		}
 		return
 	}
+
+	c.HTTP.SetRecords(store)
 	c.Drops.Watch(ctx, store)
 }
 
