@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/metaowner"
 )
 
 var (
@@ -291,5 +292,5 @@ func (db *DB) Metadata(ctx context.Context, metric string) ([]model.Metadata, er
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	return db.meta.Reported(metric), nil
+	return db.meta.Reported(metric, metaowner.Of(ctx)), nil
 }

@@ -179,7 +179,7 @@ func listScoped[T any](ctx context.Context, req *model.SelectRequest, list func(
 }
 
 // Metadata implements model.Reader. Metadata has no labels, so a scope includes the metadata of each
-// metric family that has a series in it.
+// metric family that has a series in it. The storage omits that of other teams and tenants.
 func (s scopedReader) Metadata(ctx context.Context, metric string) ([]model.Metadata, error) {
 	list, err := s.r.Metadata(ctx, metric)
 	if err != nil || len(list) == 0 || scope.Of(ctx) == nil {
@@ -192,26 +192,13 @@ func (s scopedReader) Metadata(ctx context.Context, metric string) ([]model.Meta
 		return nil, err
 	}
 	return slices.DeleteFunc(slices.Clone(list), func(m model.Metadata) bool {
-		suffixes := familySuffixes(m.Type)
+		suffixes := temporality.FamilySuffixes(m.Type)
 		if temporality.IsDeltaKey(m.Metric) { // a sum or a histogram
-			suffixes = familySuffixes("histogram")
+			suffixes = temporality.FamilySuffixes("histogram")
 		}
 		return !slices.ContainsFunc(suffixes, func(suffix string) bool {
 			_, found := slices.BinarySearch(names, temporality.Metric(m.Metric)+suffix)
 			return found
 		})
 	}), nil
-}
-
-// familySuffixes returns what the series of a metric family can append to its name.
-func familySuffixes(kind string) []string {
-	switch kind {
-	case "counter":
-		return []string{"", "_total"}
-	case "histogram", "gaugehistogram", "summary":
-		return []string{"", "_bucket", "_sum", "_count", "_gsum", "_gcount"}
-	case "info":
-		return []string{"", "_info"}
-	}
-	return []string{""}
 }

@@ -139,7 +139,7 @@ func (s *Server) serve(rc *fasthttp.RequestCtx, path string, m routing.Match) {
 	defer func() { chargeClient(quota.StoredBy(rc)) }()
 	rc.SetUserValue(auth.IdentityKey{}, id)
 
-	// 6. Body (body.go). Its parameters can narrow the scope (scope.go).
+	// 6. Body (body.go). Its parameters can narrow the scope (scope.go, metadataowner.go).
 	bodyBytes, err := s.readBody(rc, r)
 	defer s.releaseBody(rc, bodyBytes)
 	if err != nil {
@@ -150,6 +150,7 @@ func (s *Server) serve(rc *fasthttp.RequestCtx, path string, m routing.Match) {
 		s.reject(rc, path, why)
 		return
 	}
+	s.attachMetadataClient(rc, r, id)
 
 	// 7. Budget (tenants.go for writes, reads.go for others), 8. first tenant (firsttenant.go), and 9. handler (mount.go).
 	dispatch := func() { s.dispatch(rc, m) }

@@ -32,20 +32,14 @@ func (s *Server) withinWriteLimits(rc *fasthttp.RequestCtx, r *routing.Route, se
 	serve()
 }
 
-// admitTenant checks the sample rate of the tenant that a write specifies with its scope or with extra_label.
+// admitTenant checks the sample rate of the tenant of a write.
 // If it returns true, the caller must call done after the write. Otherwise, it has responded.
 func (s *Server) admitTenant(rc *fasthttp.RequestCtx) (done func(samples int), ok bool) {
 	if s.o.TenantLabel == "" {
 		return func(int) {}, true
 	}
-	tenant := scope.Of(rc).Fixed().Get(s.o.TenantLabel)
-	if tenant == "" {
-		for _, label := range texts(rc.QueryArgs().PeekMulti(paramExtraLabel)) {
-			if name, value, _ := strings.Cut(label, "="); name == s.o.TenantLabel {
-				tenant = value
-			}
-		}
-	}
+
+	tenant := s.writtenTenant(rc)
 	done, over := s.quotas.Begin(s.quotas.Tenant(tenant), false)
 	if over != "" {
 		writeoutcome.Set(rc, writeoutcome.Quota)
@@ -53,4 +47,19 @@ func (s *Server) admitTenant(rc *fasthttp.RequestCtx) (done func(samples int), o
 		rc.Response.Header.Set("Retry-After", "1")
 	}
 	return done, over == ""
+}
+
+// writtenTenant returns the tenant that a write specifies with its scope or with extra_label, or "".
+func (s *Server) writtenTenant(rc *fasthttp.RequestCtx) string {
+	tenant := scope.Of(rc).Fixed().Get(s.o.TenantLabel)
+	if tenant != "" {
+		return tenant
+	}
+
+	for _, label := range texts(rc.QueryArgs().PeekMulti(paramExtraLabel)) {
+		if name, value, _ := strings.Cut(label, "="); name == s.o.TenantLabel {
+			tenant = value
+		}
+	}
+	return tenant
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -57,4 +58,35 @@ func TestHeadersAreSentOnlyToTheOldServer(t *testing.T) {
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	require.NoError(t, os.WriteFile(rules, []byte("groups: [{name: g, rules: [{record: r, expr: m}]}]"), 0o600))
 	require.Contains(t, tool(t, "compare", "--server", destination, "--with", old, "--with-header", header, rules), "1 match")
+}
+
+func TestCopiesKeepOwnersOfMetadata(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	newServer := func() string {
+		return start(t, t.TempDir(), "--self-scrape-interval", "0", "--tenant-label", "tenant").url
+	}
+	send := func(tenant, method, target, body string) string {
+		req, err := http.NewRequest(method, target, strings.NewReader(body))
+		require.NoError(t, err)
+		req.Header.Set("X-Scope-OrgID", tenant)
+		res, err := http.DefaultClient.Do(req)
+		require.NoError(t, err)
+		defer res.Body.Close()
+
+		text, err := io.ReadAll(res.Body)
+		require.NoError(t, err)
+		return string(text)
+	}
+
+	source, imported, copied := newServer(), newServer(), newServer()
+	sample := fmt.Sprintf("m 1 %d\n", time.Now().Add(-time.Hour).UnixMilli())
+	require.Empty(t, send("a", "POST", source+"/api/v1/import/prometheus", "# HELP m Secret.\n"+sample))
+	require.Empty(t, send("b", "POST", source+"/api/v1/import/prometheus", sample))
+
+	tool(t, "import", "--server", imported, "--from", source)
+	tool(t, "copy", "--server", source, "--to", copied+"/api/v1/write")
+	for _, server := range []string{imported, copied} {
+		require.Contains(t, send("a", "GET", server+"/api/v1/metadata", ""), "Secret.")
+		require.NotContains(t, send("b", "GET", server+"/api/v1/metadata", ""), "Secret.")
+	}
 }

@@ -8,12 +8,14 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/metaowner"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // client has the properties of a write's sender that decide what is stored.
 type client struct {
 	scope      *scope.Scope
+	owner      metaowner.Owner // of its metadata
 	quota      quota.SeriesQuota
 	importMode importMode
 	isOperator bool // an admin without a scope
@@ -33,6 +35,7 @@ func clientOfRequest(rc *fasthttp.RequestCtx) client {
 	id := auth.Of(rc)
 	return client{
 		scope:      scope.Of(rc),
+		owner:      metaowner.Of(rc).Owner(),
 		quota:      quota.SeriesQuotaOf(rc),
 		importMode: importModeOf(rc),
 		isOperator: id.Role == auth.Admin && id.Scope == nil,
@@ -71,7 +74,7 @@ func sourceOf(rc *fasthttp.RequestCtx) source {
 
 // clientOfContext returns the caller of an exported method, such as Handler.Append.
 func clientOfContext(ctx context.Context) client {
-	c := client{scope: scope.Of(ctx), quota: quota.SeriesQuotaOf(ctx)}
+	c := client{scope: scope.Of(ctx), owner: metaowner.Of(ctx).Owner(), quota: quota.SeriesQuotaOf(ctx)}
 	switch {
 	case model.IsLimitedHistory(ctx):
 		c.importMode = limitedImport

@@ -2,9 +2,11 @@ package ingest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // metadataType is the name of a type's number, which is the same in both protocols.
@@ -80,4 +82,34 @@ func FamilyName(metric, typ string) string {
 		}
 	}
 	return metric
+}
+
+// withMetadataOwner returns a batch whose metadata belongs to the client's team and tenant. It does not modify b.
+func (r *Request) withMetadataOwner(b *model.Batch) (*model.Batch, error) {
+	if r.client.owner.IsShared() || len(b.Metadata) == 0 {
+		return b, nil
+	}
+
+	owner := r.client.owner.Suffix()
+	var memory int64
+	for _, m := range b.Metadata {
+		memory += int64(costMetadata + len(m.Metric) + len(owner))
+	}
+	if err := r.budget.grow(&r.ownerMemory, memory); err != nil {
+		return nil, err
+	}
+
+	owned := *b
+	owned.Metadata = slices.Clone(b.Metadata)
+	for i, m := range b.Metadata {
+		// A copy from another server can specify an owner, which this client must not impersonate.
+		metric, _, suffix := temporality.Split(m.Metric)
+		owned.Metadata[i].Metric = metric + owner + suffix
+
+		hasSecondSuffix := temporality.Metric(metric) != metric
+		if metric == "" || hasSecondSuffix {
+			owned.Metadata[i] = model.Metadata{} // The storage skips it.
+		}
+	}
+	return &owned, nil
 }

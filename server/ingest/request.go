@@ -43,6 +43,7 @@ type Request struct {
 	replaced      int   // estimates
 	relabelMemory int64 // reserved for relabeling one batch
 	replicaMemory int64 // reserved for renaming the replica label in one batch
+	ownerMemory   int64 // reserved for withMetadataOwner
 	stringFields  int   // of line protocol
 
 	rejectedExemplars int

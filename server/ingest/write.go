@@ -79,9 +79,13 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 	}
 	r.rejectOtherSenders(ctx, w)
 
-	// 9. The client's series quota, and the storage (client.go).
+	// 9. The owner of the metadata (metadata.go), the client's series quota, and the storage (client.go).
+	owned, err := r.withMetadataOwner(w.Batch)
+	if err != nil {
+		return res, err
+	}
 	if !w.leftNothing {
-		res, err = r.client.append(ctx, r.appender, h.storable(w.Batch))
+		res, err = r.client.append(ctx, r.appender, h.storable(owned))
 		if err != nil {
 			return res, err
 		}

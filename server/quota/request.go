@@ -7,6 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model/metaowner"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -53,6 +54,8 @@ func Client(rc *fasthttp.RequestCtx) string {
 // Context returns a context in which Append and queries keep to the limits and the scope of a request.
 func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
 	ctx = scope.With(ctx, scope.Of(rc))
+	ctx = metaowner.With(ctx, metaowner.Of(rc))
+
 	u := userOf(rc)
 	if u == nil {
 		return ctx

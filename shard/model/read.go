@@ -26,7 +26,7 @@ type Reader interface {
 	LabelValues(ctx context.Context, name string, req *SelectRequest) ([]string, error)
 	// Exemplars returns the matching series that have exemplars in the range, sorted by labels.
 	Exemplars(ctx context.Context, req *SelectRequest) ([]SeriesExemplars, error)
-	// Metadata returns what is known of the metric, or of all metrics when metric is "".
+	// Metadata returns what is known of the metric, or of all metrics when metric is "". See also metaowner.Of.
 	Metadata(ctx context.Context, metric string) ([]Metadata, error)
 }
 

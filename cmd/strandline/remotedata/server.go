@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/metaowner"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
@@ -262,23 +263,48 @@ func (s *Server) getJSON(ctx context.Context, path string, form url.Values, into
 	return s.get(ctx, path, form, func(r io.Reader) error { return json.NewDecoder(r).Decode(into) })
 }
 
+// metadataResponse is the response of /api/v1/metadata.
+type metadataResponse struct {
+	Data map[string][]struct{ Type, Help, Unit string }
+}
+
+// storedMetadata reads entries that only Strandline has. Another server may reject the request, which is not an error.
+func (s *Server) storedMetadata(ctx context.Context, key string, into *metadataResponse) error {
+	err := s.getJSON(ctx, "/api/v1/metadata", url.Values{"metric": {key}}, into)
+	if err != nil && !client.IsTemporary(err) {
+		return ctx.Err()
+	}
+	return err
+}
+
 // metadata reads the metric metadata, if the server has that API.
 func (s *Server) metadata(ctx context.Context, emit func(*model.Batch) error, _ func(int64)) error {
-	var all, deltas struct {
-		Data map[string][]struct{ Type, Help, Unit string }
-	}
+	var all, deltas, owned metadataResponse
 	err := s.getJSON(ctx, "/api/v1/metadata", nil, &all)
-	if err == nil { // Only Strandline has these entries, so another server may reject the request.
-		err = s.getJSON(ctx, "/api/v1/metadata", url.Values{"metric": {temporality.DeltaKey("")}}, &deltas)
-		if err != nil && !client.IsTemporary(err) {
-			err = ctx.Err()
-		}
+	if err == nil {
+		err = s.storedMetadata(ctx, temporality.DeltaKey(""), &deltas)
+	}
+	if err == nil {
+		err = s.storedMetadata(ctx, metaowner.OwnedKey, &owned)
 	}
 	if client.IsTemporary(err) && ctx.Err() == nil {
 		return fmt.Errorf("%w: metric metadata was skipped: %w", transfer.ErrIncomplete, err)
 	} else if err != nil {
 		return ctx.Err()
 	}
+
+	// Without their owners, the entries of teams and tenants would be shared at the destination.
+	for key := range owned.Data {
+		if metric, owner, _ := temporality.Split(key); !owner.IsShared() {
+			delete(all.Data, metric)
+		}
+	}
+	for key, list := range owned.Data {
+		if _, _, suffix := temporality.Split(key); suffix == "" && all.Data != nil {
+			all.Data[key] = list
+		}
+	}
+
 	var b model.Batch
 	for key, list := range deltas.Data { // In a scope, all has no entry for a classic histogram of deltas.
 		if temporality.IsDeltaKey(key) && len(list) > 0 {

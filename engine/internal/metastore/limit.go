@@ -11,6 +11,9 @@ import (
 // MaxMetadataBytes is enforced before the Raft log, so that replicas of any release apply the same entries.
 const MaxMetadataBytes = 32 << 20
 
+// maxOwnedBytes limits all teams and tenants together, so that a part remains for the shared entries.
+const maxOwnedBytes = MaxMetadataBytes / 4 * 3
+
 // MetadataBytes estimates the memory of an entry. It is 0 for the zero value.
 func MetadataBytes(md model.Metadata) int64 { return int64(200*min(1, len(md.Metric)) + md.Size()) }
 
@@ -35,22 +38,31 @@ func WithoutTombstones(mds []model.Metadata) []model.Metadata {
 	return mds
 }
 
-// Reserve returns the new and changed entries of mds that fit in MaxMetadataBytes, and the invalid entries. The
+// Reserve returns the new and changed entries of mds that fit in the limits, and the invalid entries. The
 // caller must pass reserved to Release when it has committed the entries, or has failed to.
 func (m *Store) Reserve(mds []model.Metadata, logger *slog.Logger) (changed []model.Metadata, invalid []model.MetadataRejection, reserved int64) {
 	changed = m.Changed(toEntries(mds), func(i int, md *model.Metadata) error { // called with m.mu held
-		err := md.Check()
-		if err != nil {
+		if err := md.Check(); err != nil {
 			invalid = append(invalid, model.MetadataRejection{Metadata: i, Err: err})
-		} else if growth := MetadataBytes(*md) - MetadataBytes(m.mu.metadata[md.Metric]); growth > 0 && *md != Tombstone(md.Metric) {
-			if reserved += growth; m.Reserved.Add(growth)+m.mu.bytes > MaxMetadataBytes {
-				if n := m.Dropped.Add(1); n&(n-1) == 0 { // each time the count doubles
-					logger.Warn("metric metadata limit reached; new metadata is dropped, but samples are stored", "dropped", n)
-				}
-				return model.ErrBadMetadata
-			}
+			return err
 		}
-		return err
+
+		growth := MetadataBytes(*md) - MetadataBytes(m.mu.metadata[md.Metric])
+		if growth <= 0 || *md == Tombstone(md.Metric) {
+			return nil
+		}
+
+		_, owner, _ := temporality.Split(md.Metric)
+		if m.mu.fits(owner, m.Reserved.Add(growth)) {
+			reserved += growth
+			return nil
+		}
+		m.Reserved.Add(-growth)
+
+		if n := m.Dropped.Add(1); n&(n-1) == 0 { // each time the count doubles
+			logger.Warn("metric metadata limit reached; new metadata is dropped, but samples are stored", "dropped", n, "team", owner.Team, "tenant", owner.Tenant)
+		}
+		return model.ErrBadMetadata
 	})
 	return changed, invalid, reserved
 }

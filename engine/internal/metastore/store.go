@@ -21,7 +21,7 @@ type Store struct {
 	// Observe, if set before the first change, is called with each change and the revision after it.
 	Observe func(records []model.Record, metadataChanged bool, rev uint64)
 	// Reserved is the size of the metadata between Reserve and Release, and Dropped the number of entries
-	// that exceeded MaxMetadataBytes.
+	// that exceeded a limit.
 	Reserved, Dropped atomic.Int64
 
 	file    file
@@ -37,7 +37,7 @@ type Store struct {
 // state is the contents of a Store.
 type state struct {
 	metadata map[string]model.Metadata
-	bytes    int64 // of metadata, see MetadataBytes
+	usage    // of metadata
 	records  map[string]model.Record
 	position position
 	age      *timing.Age // nil if never recorded; local to the directory, so not part of an Image
@@ -97,7 +97,7 @@ func Open(fsys vfs.FS, dir string) (_ *Store, err error) {
 	}
 	loaded := m.Metadata("")
 	clear(m.mu.metadata)
-	m.mu.apply(&change{metadata: loaded}) // counts the bytes, and drops the tombstones that an older release stored
+	m.mu.apply(&change{metadata: loaded}) // computes the usage, and drops the tombstones that an older release stored
 	return m, nil
 }
 
@@ -155,7 +155,7 @@ func (m *Store) saveLocked(c *change) error {
 	return nil
 }
 
-// with returns a copy of the state with a change applied.
+// with returns a copy of the state with a change applied, for saving. Its usage is not valid.
 func (s state) with(c *change) *state {
 	n := state{metadata: maps.Clone(s.metadata), records: maps.Clone(s.records), position: s.position, age: s.age}
 	n.apply(c)
@@ -164,10 +164,13 @@ func (s state) with(c *change) *state {
 
 func (s *state) apply(c *change) {
 	for _, md := range c.metadata {
-		if s.bytes -= MetadataBytes(s.metadata[md.Metric]); md == Tombstone(md.Metric) {
+		if old, ok := s.metadata[md.Metric]; ok {
 			delete(s.metadata, md.Metric)
-		} else {
-			s.metadata[md.Metric], s.bytes = md, s.bytes+MetadataBytes(md)
+			s.count(old, -1)
+		}
+		if md != Tombstone(md.Metric) {
+			s.metadata[md.Metric] = md
+			s.count(md, 1)
 		}
 	}
 	for _, r := range c.records {

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/metaowner"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
@@ -27,8 +28,8 @@ func TestConcurrentTemporalities(t *testing.T) {
 				require.NoError(t, m.PutMetadata(first))
 				require.NoError(t, m.PutMetadata(second))
 				m = reopen()
-				require.Equal(t, []model.Metadata{other, reported}, m.Reported("x_total"))
-				require.Equal(t, []model.Metadata{other}, m.Reported(""), "the list must have one entry per metric")
+				require.Equal(t, []model.Metadata{other, reported}, m.Reported("x_total", metaowner.Client{}))
+				require.Equal(t, []model.Metadata{other}, m.Reported("", metaowner.Client{}), "the list must have one entry per metric")
 				require.True(t, m.Has(order), "repeated writes must not have to wait for the storage to open")
 				require.Empty(t, reserve(order...), "entries that repeated writes change")
 				require.Empty(t, Expired(m.Metadata(""), []string{"x_total"}), "entries that expire while the metric has series")
@@ -44,8 +45,8 @@ func TestDeltasAreReportedAsUnknown(t *testing.T) {
 		changed, _, _ := m.Reserve([]model.Metadata{{Metric: "x", Type: temporality.DeltaType, Unit: "bytes"}}, nil)
 		require.NoError(t, m.PutMetadata(changed))
 		want := []model.Metadata{{Metric: "x", Type: "unknown", Unit: "bytes"}}
-		require.Equal(t, want, m.Reported(""))
-		require.Equal(t, want, m.Reported("x"))
-		require.Equal(t, changed, m.Reported(temporality.DeltaKey("")), "the entries that a copy needs")
+		require.Equal(t, want, m.Reported("", metaowner.Client{}))
+		require.Equal(t, want, m.Reported("x", metaowner.Client{}))
+		require.Equal(t, changed, m.Reported(temporality.DeltaKey(""), metaowner.Client{}), "the entries that a copy needs")
 	})
 }

@@ -63,7 +63,8 @@ func sendersOf(r model.Reader, name string) (s senders) {
 		return s
 	}
 	// The context of the query would add a scope check and require a quorum. Without it, this reads the
-	// node's own copy from memory, which fails only if reading samples fails too.
+	// node's own copy from memory, which fails only if reading samples fails too. It has the entries of all
+	// teams and tenants, because a query can read the series of several.
 	entries, err := r.Metadata(context.Background(), temporality.DeltaKey(name))
 	if err != nil {
 		return s
@@ -72,11 +73,11 @@ func sendersOf(r model.Reader, name string) (s senders) {
 		switch {
 		case temporality.IsDeltaKey(md.Metric):
 			s.deltas = true
-		case md.Metric != name:
+		case temporality.IsUntypedKey(md.Metric):
 			s.untyped = true
 		case md.Type == temporality.UnknownType:
 			s.unrecorded = true
-		default:
+		case s.kind == "": // The shared entry is the first.
 			s.kind = md.Type
 		}
 	}

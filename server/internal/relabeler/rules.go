@@ -187,8 +187,8 @@ func relabelFamily(rules Rules, original string, suffixes []string) string {
 
 // mayBeSumOrHistogram reports whether metadata records a temporality instead of a type, and is not that of a counter.
 func mayBeSumOrHistogram(m *model.Metadata) bool {
-	name := temporality.Metric(m.Metric)
-	return (m.Type == temporality.DeltaType || name != m.Metric) && !strings.HasSuffix(name, "_total")
+	name, _, suffix := temporality.Split(m.Metric)
+	return (m.Type == temporality.DeltaType || suffix != "") && !strings.HasSuffix(name, "_total")
 }
 
 // suffixes returns what the names of a family's metrics can add to the name of the family.
@@ -200,9 +200,9 @@ func suffixes(m *model.Metadata) []string {
 		return []string{"_bucket", "_gcount", "_gsum", ""}
 	case m.Type == "summary":
 		return []string{"_count", "_sum", ""}
-	case m.Type == "counter" && !strings.HasSuffix(m.Metric, "_total"):
+	case m.Type == "counter" && !strings.HasSuffix(temporality.Metric(m.Metric), "_total"):
 		return []string{"_total", ""}
-	case m.Type == "info" && !strings.HasSuffix(m.Metric, "_info"):
+	case m.Type == "info" && !strings.HasSuffix(temporality.Metric(m.Metric), "_info"):
 		return []string{"_info", ""}
 	}
 	return []string{""}

@@ -19,7 +19,8 @@
 //   - All other senders write the entry with the name of the metric.
 //   - Senders of untyped metrics also write the entry [UntypedKey].
 //
-// No write depends on an earlier one, so concurrent writes have the same result in any order. An entry
+// Each team and tenant has its own three entries; see package metaowner. No write depends on an earlier one, so
+// concurrent writes have the same result in any order. An entry
 // of the type unknown without an [UntypedKey] is from a release that did not record temporality. Such
 // releases replicate and back up the additional entries like any others.
 package temporality

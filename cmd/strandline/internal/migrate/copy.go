@@ -167,16 +167,21 @@ func withCountSeries(match []*labels.Matcher) []*labels.Matcher {
 	return match
 }
 
-// copyMetadata sends the metric metadata. Only Strandline gets the entries that record delta temporality.
+// copyMetadata sends the metric metadata. Only Strandline gets the entries that record delta temporality, and their owners.
 func (c copier) copyMetadata(ctx context.Context, source *sampleSource, sender *remotewrite.Sender, report *copyReport) error {
 	toStrandline := report.destination != nil && report.destination.HasTemporality
 	err := source.ReadMetadata(ctx, func(b *model.Batch) error {
 		var portable model.Batch
 		for _, m := range b.Metadata {
-			if temporality.IsDeltaKey(m.Metric) && !toStrandline {
-				report.deltaMetrics = append(report.deltaMetrics, temporality.Metric(m.Metric))
-			} else {
+			metric := temporality.Metric(m.Metric)
+			switch {
+			case toStrandline:
 				portable.Metadata = append(portable.Metadata, m)
+			case !temporality.IsDeltaKey(m.Metric):
+				m.Metric = metric
+				portable.Metadata = append(portable.Metadata, m)
+			case !slices.Contains(report.deltaMetrics, metric): // Several teams can send its deltas.
+				report.deltaMetrics = append(report.deltaMetrics, metric)
 			}
 		}
 		if c.DryRun {
