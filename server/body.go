@@ -25,7 +25,19 @@ const (
 	slowUpload = 100 * time.Millisecond
 )
 
+// The values of fasthttp.RequestHeader.ContentLength for a request without Content-Length.
+const (
+	lengthChunked = -1
+	lengthMissing = -2 // It has no Transfer-Encoding either.
+)
+
+// headerNoLength marks a request with lengthMissing, which fasthttp replaces with 0 before it calls the handler. A client
+// cannot send it, because the name has a colon.
+const headerNoLength = ":no-length"
+
 var (
+	// errNoLength is returned if a request needs a body, but does not specify where that ends.
+	errNoLength = errors.New("the request has no Content-Length header, so its body was not read; send that header, or use chunked encoding with HTTP/1.1")
 	// errBodyMemory is returned when request bodies and long heads have used up Options.Memory.
 	errBodyMemory = errors.New("memory limit for in-flight request bodies reached; retry later")
 	// errTruncated is returned when the connection is closed before the end of the body.
@@ -34,9 +46,28 @@ var (
 	errReloaded = errors.New("access settings changed while this request was being received; retry the request")
 )
 
+// sendsBody reports whether the method of a request is one that carries a body.
+func sendsBody(h *fasthttp.RequestHeader) bool { return h.IsPost() || h.IsPut() }
+
+// lacksLength reports whether a request has a body that HTTP defines as empty, because it has no length. Serving it would
+// acknowledge a write that stores nothing, or run a deletion without the limits in its form.
+func lacksLength(h *fasthttp.RequestHeader, r *routing.Route) bool {
+	if len(h.Peek(headerNoLength)) == 0 {
+		return false
+	}
+
+	// Other routes need no body, as in curl -X POST /-/reload.
+	isForm := hasMediaType(h.ContentType(), formURLEncoded) || hasMediaType(h.ContentType(), formMultipart)
+	return r.HasRawBody() || isForm && r.Data != nil
+}
+
 // readBody reads the body of an authorized request into memory, and returns the number of bytes that it has charged
 // until releaseBody. It allocates at most twice as much as has arrived, whatever length the client declares.
 func (s *Server) readBody(ctx *fasthttp.RequestCtx, r *routing.Route) (held int, err error) {
+	if lacksLength(&ctx.Request.Header, r) {
+		return 0, errNoLength
+	}
+
 	stream, length := ctx.RequestBodyStream(), ctx.Request.Header.ContentLength()
 	if skipped := ctx.Request.Header.Peek(headerSkippedLength); len(skipped) > 0 {
 		n, err := strconv.Atoi(string(skipped))

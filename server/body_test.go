@@ -224,7 +224,7 @@ func TestBuffersOfAnswers(t *testing.T) {
 	addr, before := listening(t, s), heap()
 	for range 10 {
 		c := dial(t, addr)
-		if _, err := io.WriteString(c, "POST /api/v1/write HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+		if _, err := io.WriteString(c, "POST /api/v1/write HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
 		if _, text, err := answerOn(c); err != nil || len(text) != 4<<20 {

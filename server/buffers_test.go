@@ -19,7 +19,7 @@ func TestIdleConnectionsKeepLittleMemory(t *testing.T) {
 	form := strings.Repeat("a&", 4000)
 	for name, request := range map[string]string{
 		"response":   "GET /api/v1/query HTTP/1.1\r\nHost: x\r\n\r\n",
-		"headers":    "POST /api/v1/write HTTP/1.1\r\nHost: x\r\n" + strings.Repeat("a:b\r\n", 3000) + "\r\n",
+		"headers":    "POST /api/v1/write HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n" + strings.Repeat("a:b\r\n", 3000) + "\r\n",
 		"cookies":    "GET /api/v1/query HTTP/1.1\r\nHost: x\r\nCookie: a=" + strings.Repeat("x", 500_000) + "\r\n\r\n",
 		"parameters": "GET /api/v1/query?" + form[:4000] + " HTTP/1.1\r\nHost: x\r\n\r\n",
 		"form":       "POST /api/v1/query HTTP/1.1\r\nHost: x\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 8000\r\n\r\n" + form,

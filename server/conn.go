@@ -48,13 +48,20 @@ func linger(ctx *fasthttp.RequestCtx) {
 // resets the connection, which discards a response that the peer has not read yet.
 type conn struct {
 	net.Conn
-	head    headReader
-	lingers atomic.Bool
-	mute    atomic.Bool // nothing more is sent
+	inProcess bool // it is from the handler of an embedding program
+	head      headReader
+	lingers   atomic.Bool
+	mute      atomic.Bool // nothing more is sent
 	// writes limits how long Write waits, until a caller sets a write deadline of its own. That
 	// happens when the connection is hijacked and when TLS closes it.
 	writes      idleDeadline
 	ownDeadline atomic.Bool
+}
+
+// isInProcess reports whether a connection is from the handler of an embedding program.
+func isInProcess(c net.Conn) bool {
+	bottom, ok := socket.Bottom(c).(*conn)
+	return ok && bottom.inProcess
 }
 
 // Read implements net.Conn.

@@ -17,7 +17,7 @@ func TestBeforeMount(t *testing.T) {
 		"stopped":  {(*Server).Unmount, 503},
 		"too long": {func(*Server) {}, 503},
 	} {
-		s, err := New(nil)
+		s, err := New(&Options{Hosts: []string{"here.example"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestBeforeMount(t *testing.T) {
 func TestHeldUp(t *testing.T) {
 	var why atomic.Value
 	why.Store("")
-	s, err := New(&Options{Waits: func() string { return why.Load().(string) }})
+	s, err := New(&Options{Hosts: []string{"here.example"}, Waits: func() string { return why.Load().(string) }})
 	if err != nil {
 		t.Fatal(err)
 	}

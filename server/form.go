@@ -13,6 +13,12 @@ import (
 	"github.com/strandline-db/strandline/server/internal/routing"
 )
 
+// The media types of forms.
+const (
+	formURLEncoded = "application/x-www-form-urlencoded"
+	formMultipart  = "multipart/form-data"
+)
+
 var (
 	// errParameters limits memory, because each parameter uses many times its length.
 	errParameters = fmt.Errorf("a request must have at most %d parameters", maxParameters)
@@ -30,7 +36,7 @@ func hasMediaType(contentType []byte, mediaType string) bool {
 // PostArgs, so that handlers need not distinguish the two kinds of form. The body must have been read.
 func readForm(ctx *fasthttp.RequestCtx, r *routing.Route) error {
 	contentType := ctx.Request.Header.ContentType()
-	if hasMediaType(contentType, "application/x-www-form-urlencoded") {
+	if hasMediaType(contentType, formURLEncoded) {
 		// curl sends any data with this content type by default.
 		if !r.HasRawBody() && bytes.Count(ctx.Request.Body(), []byte("&")) >= maxParameters {
 			return errParameters
@@ -38,7 +44,7 @@ func readForm(ctx *fasthttp.RequestCtx, r *routing.Route) error {
 		return nil
 	}
 
-	if !hasMediaType(contentType, "multipart/form-data") {
+	if !hasMediaType(contentType, formMultipart) {
 		return nil // A handler that requires a form reports the content type.
 	}
 

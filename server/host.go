@@ -1,82 +1,85 @@
 package server
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/valyala/fasthttp"
+	"golang.org/x/net/publicsuffix"
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 )
 
-// headerPage is set on every request from the scripts of the web UI.
-const headerPage = "X-Requested-With"
-
-// checkHostAndOrigin returns a rejection if a page on another site may have caused the request.
-func (s *Server) checkHostAndOrigin(h *fasthttp.RequestHeader, r *routing.Route) *rejection {
-	if !s.isAllowedHost(h, r) {
-		return &rejection{code: fasthttp.StatusMisdirectedRequest, kind: "forbidden",
-			text: "host name is not allowed; add it to the hosts setting if this server should be reachable by that name"}
-	}
-	if !s.passesCSRF(h, r) {
-		return &rejection{code: fasthttp.StatusForbidden, kind: "forbidden",
-			text: "cross-origin requests are not allowed; behind a proxy, forward the Host header"}
-	}
-	return nil
-}
-
-// isAllowedHost checks the Host header to prevent DNS rebinding: an attacker's domain can resolve to this server, and
-// a browser then treats both as the same origin. IP addresses are always allowed, because they cannot be rebound.
-func (s *Server) isAllowedHost(h *fasthttp.RequestHeader, r *routing.Route) bool {
+// checkHost prevents DNS rebinding: a stranger's domain can resolve to this server, and a browser then gives the pages of
+// that domain full access to it. inProcess means that the request comes from the handler of an embedding program.
+func (s *Server) checkHost(h *fasthttp.RequestHeader, r *routing.Route, inProcess bool) *rejection {
 	hosts := *s.hosts.Load()
-	return len(hosts) == 0 || r.Group == groupHealth || matchesHost(hosts, string(h.Host()))
+
+	// A rebound page has no credentials, neither for this server nor for the sign-in of an embedding program.
+	isProtected := s.auth.Load() != nil || inProcess
+	mustCheck := len(hosts) > 0 || !isProtected && mayBeFromBrowser(h, r)
+	if !mustCheck || r.Group == groupHealth {
+		return nil
+	}
+
+	name := hostName(string(h.Host()))
+	isListed := func(host string) bool { return name != "" && hostName(host) == name }
+	if isPrivateName(name) || slices.ContainsFunc(hosts, isListed) || slices.ContainsFunc(s.ownHosts, isListed) {
+		return nil
+	}
+
+	why := &rejection{code: fasthttp.StatusMisdirectedRequest, kind: "forbidden",
+		text: fmt.Sprintf("the host name %.256q is not allowed; if it belongs to this server, add it to the setting hosts", name)}
+	if r.Role == auth.Write {
+		why.makeRetryable(writeoutcome.WrongURL)
+	}
+	return why
 }
 
-// matchesHost compares without the port, which a proxy may change.
-func matchesHost(hosts []string, host string) bool {
+// mayBeFromBrowser reports whether a web page may have sent a request. Browsers always send Host, and they send Origin
+// with every method except GET and HEAD. Senders and Grafana's queries therefore work under any name.
+func mayBeFromBrowser(h *fasthttp.RequestHeader, r *routing.Route) bool {
+	if len(h.Host()) == 0 {
+		return false
+	}
+
+	// Administration does not rely on Origin, which a proxy can remove.
+	isWriteOrQuery := r.Role == auth.Write || r.Role == auth.Read
+	return !isWriteOrQuery || h.IsGet() || h.IsHead() || len(h.Peek("Origin")) > 0
+}
+
+// hostName returns the lowercase name in a Host header. It omits the port, which a proxy may change.
+func hostName(host string) string {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
-	host = strings.ToLower(strings.TrimSuffix(host, "."))
-	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil || host == "localhost" {
+	return strings.ToLower(strings.TrimRight(host, "."))
+}
+
+// isPrivateName reports whether a stranger cannot register a name. That applies to IP addresses, to single labels such as
+// Docker's service names, and to names outside the public top-level domains, such as Kubernetes' service.namespace.svc.
+func isPrivateName(name string) bool {
+	if _, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil {
 		return true
 	}
-	for _, h := range hosts {
-		if strings.EqualFold(h, host) {
-			return true
-		}
-	}
-	return false
-}
 
-// isOwnOrigin reports whether the value of an Origin header is this server's. Behind a proxy that does not forward
-// the Host header, that requires ExternalURL.
-func (s *Server) isOwnOrigin(origin []byte, h *fasthttp.RequestHeader) bool {
-	u := s.o.ExternalURL
-	return auth.OwnOrigin(string(origin), string(h.Host())) || u != nil && string(origin) == auth.CanonicalOrigin(u)
-}
-
-// passesCSRF reports whether the request passes the cross-site request forgery check: a request that
-// can change state must not come from another origin. The check also applies without authentication,
-// because a browser can reach a server on loopback. Browsers protect the responses of reads with CORS,
-// and live queries have their own list of allowed origins.
-func (s *Server) passesCSRF(h *fasthttp.RequestHeader, r *routing.Route) bool {
-	origin := h.Peek("Origin")
-	protected := r.Role == auth.Admin || r.Role == auth.Editor || r.Role == auth.Write || r.Group == groupOther // unknown paths too, for the audit log
-	return len(origin) == 0 || !protected || h.IsGet() || h.IsHead() || h.IsOptions() || s.isOwnOrigin(origin, h)
-}
-
-// isFromWebUI reports whether this server's web UI has sent the request. The session cookie does not prove that,
-// because browsers also send it for pages on other ports of the host. If the browser sends neither Origin nor
-// Sec-Fetch-Site, headerPage decides: another site cannot set a custom header without CORS.
-func (s *Server) isFromWebUI(h *fasthttp.RequestHeader) bool {
-	if origin := h.Peek("Origin"); len(origin) > 0 {
-		return s.isOwnOrigin(origin, h)
+	switch {
+	case !strings.Contains(name, "."):
+		return name != ""
+	case strings.HasSuffix(name, ".cluster.local"), strings.HasSuffix(name, ".home.arpa"):
+		return true
+	case strings.HasSuffix(name, ".local"): // Any device on the network can claim such a name with multicast DNS.
+		return false
+	case strings.HasSuffix(name, ".example"): // It stands for a public domain, so examples must behave like one.
+		return false
 	}
-	if site := h.Peek("Sec-Fetch-Site"); len(site) > 0 {
-		return string(site) == "same-origin"
-	}
-	return len(h.Peek(headerPage)) > 0
+
+	// For a top-level domain that is not on the list, the result is that single label.
+	suffix, isICANN := publicsuffix.PublicSuffix(name)
+	return !isICANN && !strings.Contains(suffix, ".")
 }

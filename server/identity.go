@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/influxhttp"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 )
 
 // identify returns the caller by its session, its credentials or its client certificate, in this order.
@@ -53,9 +54,11 @@ func clientCertificate(c net.Conn) *x509.Certificate {
 // checkRole returns a rejection if identifying the caller has failed with err, or if the caller lacks the role.
 func checkRole(id auth.Identity, err error, need auth.Role) *rejection {
 	switch {
-	case errors.Is(err, auth.ErrGuessed), errors.Is(err, auth.ErrUnavailable): // Remote write senders drop their data on 4xx.
+	case errors.Is(err, auth.ErrGuessed): // Remote write senders drop their data on 4xx.
 		return &rejection{code: fasthttp.StatusServiceUnavailable, kind: "unavailable", text: err.Error(), name: id.Name,
-			guessed: errors.Is(err, auth.ErrGuessed)}
+			outcome: writeoutcome.Unauthorized}
+	case errors.Is(err, auth.ErrUnavailable):
+		return &rejection{code: fasthttp.StatusServiceUnavailable, kind: "unavailable", text: err.Error(), name: id.Name}
 	case errors.Is(err, auth.ErrNoMapping), errors.Is(err, auth.ErrNotMember):
 		return &rejection{code: fasthttp.StatusForbidden, kind: "forbidden", text: err.Error(), name: id.Name}
 	case err != nil:
@@ -64,6 +67,17 @@ func checkRole(id auth.Identity, err error, need auth.Role) *rejection {
 		return &rejection{code: fasthttp.StatusForbidden, kind: "forbidden", text: "this request requires the " + string(need) + " role", name: id.Name}
 	}
 	return nil
+}
+
+// retryKnownSender makes the rejection of a sender retryable if err shows that its credentials are genuine. It then keeps
+// its samples until the server's settings are corrected.
+func retryKnownSender(why *rejection, err error) {
+	switch {
+	case errors.Is(err, auth.ErrFormerToken):
+		why.makeRetryable(writeoutcome.Unauthorized)
+	case errors.Is(err, auth.ErrNoMapping):
+		why.makeRetryable(writeoutcome.Forbidden)
+	}
 }
 
 // credentials returns the Authorization header. If there is none, it returns the equivalent of the

@@ -90,7 +90,8 @@ func TestStoredWorkFollowsItsMapping(t *testing.T) {
 	}
 	p.options.Providers[0].ClientSecret = "rotated"
 	p.options.Tokens[0].Name, p.options.Tokens[0].Team = id.Name, id.Team
-	other := auth.Mapping{Group: "other", Role: auth.Editor, Team: "shop"}
+	p.options.Tokens[0].Everything = true
+	other := auth.Mapping{Group: "other", Role: auth.Editor, Team: "shop", Everything: true}
 	require.Equal(t, `{namespace="new"}true`, current(other, auth.Mapping{Group: "shop", Role: auth.Editor, Team: "shop", Scope: namespaceScope(t, "new")}))
 	require.Equal(t, "false", current(other, auth.Mapping{Group: "shop", Role: auth.Read, Team: "shop", Everything: true}))
 	require.Equal(t, "false", current(other))
@@ -106,7 +107,8 @@ func TestServiceAccountTokens(t *testing.T) {
 		return p.jwt("first", claims{"sub": "system:serviceaccount:x:y", "email": nil, "kubernetes.io": claims{"namespace": namespace}})
 	}
 	requireResponse(t, s.withBearer(postWrite, pod("shop")), 200, "")
-	requireResponse(t, s.withBearer(postWrite, pod("other")), 403, "no mapping")
+	requireResponse(t, s.withBearer(postWrite, pod("other")), 503, "no mapping")
+	requireResponse(t, s.withBearer("GET /api/v1/query", pod("other")), 403, "no mapping")
 	requireResponse(t, s.withBearer("GET "+pathSession, pod("shop")), 200, `"name":"system:serviceaccount:x:y"`)
 	requireResponse(t, s.as("GET "+pathLogin, nil), 404, "not configured")
 	require.Equal(t, "Bearer own", p.bearer)

@@ -17,15 +17,17 @@ import (
 // stops serving after any error from Accept. Its connections accept long URLs and headers.
 type retryListener struct {
 	net.Listener
-	tls      *tls.Config // nil: none
-	heads    *longHeads
-	log      *slog.Logger
-	warnings *rate.Limiter
+	tls       *tls.Config // nil: none
+	inProcess bool
+	heads     *longHeads
+	log       *slog.Logger
+	warnings  *rate.Limiter
 }
 
 func newRetryListener(ln net.Listener, o *Options, heads *longHeads) *retryListener {
 	l := &retryListener{Listener: ln, heads: heads, log: o.Logger, warnings: rate.NewLimiter(rate.Every(10*time.Second), 1)}
-	if _, inProcess := ln.(interface{ InProcess() }); !inProcess { // Those connections never leave the process.
+	_, l.inProcess = ln.(interface{ InProcess() })
+	if !l.inProcess { // Those connections never leave the process.
 		l.tls = o.TLS
 	}
 	return l
@@ -50,7 +52,7 @@ func (l *retryListener) Accept() (net.Conn, error) {
 }
 
 func (l *retryListener) wrap(accepted net.Conn) net.Conn {
-	c := &conn{Conn: accepted, writes: idleDeadline{timeout: writeTimeout}}
+	c := &conn{Conn: accepted, inProcess: l.inProcess, writes: idleDeadline{timeout: writeTimeout}}
 	head := headReader{heads: l.heads, isAtHead: true}
 	if l.tls != nil {
 		return &secured{Conn: tls.Server(c, l.tls), head: head}

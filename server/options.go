@@ -32,9 +32,12 @@ type Options struct {
 	// ListedRoutesOnly makes the server respond with 404, before authentication, to every path that
 	// is not in the route table. Leave it false to serve additional paths with Mount.
 	ListedRoutesOnly bool
-	// Hosts are the names that the Host header may contain, in addition to localhost and IP
-	// addresses. If it is empty, any name is allowed.
+	// Hosts are the names that the Host header may contain, in addition to OwnHosts, the host of ExternalURL and the names
+	// that a stranger cannot register. If it is empty, the header is checked only without Auth, and only in requests that
+	// a web page may have sent.
 	Hosts []string
+	// OwnHosts are further names of this server. They may have a port, which is ignored.
+	OwnHosts []string
 	// ExternalURL is the URL at which browsers reach this server, possibly through a proxy. Its
 	// origin is treated as the server's own, and request paths may start with its path. If it is
 	// nil, the URL of each request is used.

@@ -19,14 +19,22 @@ type rejection struct {
 	code       int
 	kind, text string
 	name       string // of the caller, if it is known
-	guessed    bool   // the password was not checked, because too many were tried
+	// outcome is set if the status is 503 although the server has not failed, so that the sender alerts name the client.
+	outcome writeoutcome.Outcome
+}
+
+// makeRetryable changes the status to 503, because senders drop their data on 4xx.
+func (r *rejection) makeRetryable(outcome writeoutcome.Outcome) {
+	r.code = fasthttp.StatusServiceUnavailable
+	r.kind = "unavailable"
+	r.outcome = outcome
 }
 
 // reject responds to a request that is not allowed, and records it in the audit log.
 func (s *Server) reject(rc *fasthttp.RequestCtx, path string, why *rejection) {
 	s.auditDenial(rc, path, why)
-	if why.guessed {
-		writeoutcome.Set(rc, writeoutcome.Unauthorized) // The status is 503, but the server has not failed.
+	if why.outcome != "" {
+		writeoutcome.Set(rc, why.outcome)
 	}
 
 	httpjson.Error(rc, why.code, why.kind, why.text)
@@ -67,6 +75,8 @@ func (s *Server) rejectUnreadable(rc *fasthttp.RequestCtx, err error) {
 	switch {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		httpjson.Error(rc, fasthttp.StatusRequestEntityTooLarge, "bad_data", fmt.Sprintf("request body is larger than %d bytes: send less data or raise max-body-bytes", s.o.MaxBody))
+	case errors.Is(err, errNoLength):
+		httpjson.Error(rc, fasthttp.StatusLengthRequired, "bad_data", errNoLength.Error())
 	case errors.As(err, &headers):
 		httpjson.Error(rc, fasthttp.StatusRequestHeaderFieldsTooLarge, "bad_data", fmt.Sprintf("the URL and headers of a pipelined request are larger than %d bytes", headBuffer))
 	case errors.Is(err, errLargeHeaders):

@@ -73,7 +73,7 @@ func TestPanicDoesNotStopServer(t *testing.T) {
 	s := guarded(t, &Options{})
 	s.Mount(panicking{})
 	addr := listening(t, s)
-	const write = "POST /api/v1/write HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer write\r\n\r\n"
+	const write = "POST /api/v1/write HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer write\r\nContent-Length: 0\r\n\r\n"
 	require.Equal(t, 500, exchange(t, addr, write))
 
 	c := dial(t, addr)

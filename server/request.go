@@ -30,14 +30,18 @@ func (s *Server) received(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 	}()
 	s.longHeads.restore(h)
 	s.normalizeTarget(h)
-	if n := h.ContentLength(); (n > 0 || n == -1) && !s.acceptsBody(h, n) {
+
+	switch n := h.ContentLength(); {
+	case n == lengthMissing && sendsBody(h):
+		h.Set(headerNoLength, "true")
+	case (n > 0 || n == lengthChunked) && !s.acceptsBody(h, n):
 		skipBody(h)
 	}
 	return fasthttp.RequestConfig{}
 }
 
-// acceptsBody reports whether a request will pass the stages that precede its body of n bytes. n is -1 if the length
-// is unknown.
+// acceptsBody reports whether a request will pass the stages that precede its body of n bytes. n can also be
+// lengthChunked.
 func (s *Server) acceptsBody(h *fasthttp.RequestHeader, n int) bool {
 	u := fasthttp.AcquireURI()
 	defer fasthttp.ReleaseURI(u)
@@ -45,9 +49,11 @@ func (s *Server) acceptsBody(h *fasthttp.RequestHeader, n int) bool {
 		return false
 	}
 	r := s.findRoute(string(h.Method()), u).Route
-	id, why := s.authorize(h, nil, r)
+
+	// The connection is not known here. If it is not in-process, handle checks the host again and does not read the body.
+	id, why := s.authorize(h, nil, true, r)
 	if a := s.auth.Load(); why != nil && a != nil && a.AcceptsCertificates() && credentials(h, r) == "" {
-		why = nil // The connection is not known here. Without a valid certificate, handle does not read the body.
+		why = nil // Likewise, handle checks the client certificate.
 	}
 	return why == nil && r.Role != routing.Public && n <= s.o.MaxBody && s.quotas.Over(id.Caller(), countsAsRead(r)) == ""
 }
@@ -83,9 +89,12 @@ func (s *Server) handle(rc *fasthttp.RequestCtx) {
 
 // authorize runs stages 1 to 4, which need only the request headers. It does not write a response. c is the
 // connection of the request, or nil if that is not known.
-func (s *Server) authorize(h *fasthttp.RequestHeader, c net.Conn, r *routing.Route) (auth.Identity, *rejection) {
-	// 1. Host and origin (host.go).
-	if why := s.checkHostAndOrigin(h, r); why != nil || r.Role == routing.Public {
+func (s *Server) authorize(h *fasthttp.RequestHeader, c net.Conn, inProcess bool, r *routing.Route) (auth.Identity, *rejection) {
+	// 1. Host (host.go) and origin (origin.go).
+	if why := s.checkHost(h, r, inProcess); why != nil {
+		return auth.Identity{}, why
+	}
+	if why := s.checkOriginHeader(h, r); why != nil || r.Role == routing.Public {
 		return auth.Identity{}, why
 	}
 
@@ -97,6 +106,9 @@ func (s *Server) authorize(h *fasthttp.RequestHeader, c net.Conn, r *routing.Rou
 
 	// 3. Role (identity.go).
 	if why := checkRole(id, err, r.Role); why != nil {
+		if r.Group == groupWrite {
+			retryKnownSender(why, err)
+		}
 		return id, why
 	}
 
@@ -107,7 +119,7 @@ func (s *Server) authorize(h *fasthttp.RequestHeader, c net.Conn, r *routing.Rou
 // serve runs all stages. A stage that fails responds, and ends the request.
 func (s *Server) serve(rc *fasthttp.RequestCtx, path string, m routing.Match) {
 	r := m.Route
-	id, why := s.authorize(&rc.Request.Header, rc.Conn(), r)
+	id, why := s.authorize(&rc.Request.Header, rc.Conn(), isInProcess(rc.Conn()), r)
 	if r.Role == auth.Write {
 		rc.SetUserValue(credentialKey{}, id.Name)
 	}

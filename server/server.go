@@ -47,6 +47,7 @@ type Server struct {
 	auth        atomic.Pointer[auth.Authenticator] // nil: everyone is admin
 	sessions    atomic.Pointer[auth.Sessions]      // nil: there are none yet
 	origins     atomic.Pointer[Origins]            // nil: none
+	ownHosts    []string                           // Options.OwnHosts and the host of Options.ExternalURL
 	hosts       atomic.Pointer[[]string]           // Options.Hosts in effect
 	exposed     atomic.Bool                        // listening beyond loopback, and not allowed to without protection
 
@@ -92,7 +93,9 @@ func New(o *Options) (*Server, error) {
 	if s.page, err = web.New(); err != nil {
 		return nil, fmt.Errorf("web UI: %w", err)
 	}
+	s.ownHosts = slices.Clone(s.o.OwnHosts)
 	if u := s.o.ExternalURL; u != nil {
+		s.ownHosts = append(s.ownHosts, u.Host)
 		s.pathPrefix = strings.TrimRight(u.EscapedPath(), "/")
 	}
 	s.auth.Store(s.o.Auth)

@@ -217,6 +217,7 @@ func TestWhoIsSignedIn(t *testing.T) {
 	if err := s.SetAuth(nil); err != nil {
 		t.Fatal(err)
 	}
+	s.SetHosts([]string{"here.example"})
 	if got := string(s.as("GET "+pathSession, nil).Body()); !strings.Contains(got, `"name":"","roles":["read","write","editor","admin"],"signedIn":false`) {
 		t.Errorf("where everyone is let in: %s", got)
 	}

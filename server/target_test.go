@@ -106,10 +106,14 @@ func TestOneHostAndPath(t *testing.T) {
 					t.Errorf("%s %s of %s: got %d, want %d", method, line, path, got, own)
 				}
 			}
+			wrongHost := 421
+			if s.routeOf(method, path).Role == "write" {
+				wrongHost = 503
+			}
 			changes := method == "POST" && s.routeOf(method, path).Role != "read" && s.routeOf(method, path).Role != api.Public
 			for _, line := range []string{"//evil.examplePATH?x=:// HTTP/1.1", "//evil.examplePATH HTTP/1.0", "http://evil.examplePATH HTTP/1.1", "PATH HTTP/1.1"} {
 				got := ask(line, "Host: here.example\r\nOrigin: https://evil.example\r\n")
-				if changes && got != 403 && got != 421 {
+				if changes && got != 403 && got != wrongHost {
 					t.Errorf("%s %s of a page elsewhere, %s: got %d", method, line, path, got)
 				}
 			}
@@ -180,7 +184,7 @@ func TestBelowAPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := New(&Options{ExternalURL: u})
+		s, err := New(&Options{ExternalURL: u, Hosts: []string{"here.example"}})
 		if err != nil {
 			t.Fatal(err)
 		}

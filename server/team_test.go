@@ -124,7 +124,7 @@ func TestChosenTeamOfALiveConnection(t *testing.T) {
 // TestNoChoiceWithoutListedTeams uses the settings of an earlier release, in which the first mapping can be a restriction.
 func TestNoChoiceWithoutListedTeams(t *testing.T) {
 	p := newFakeProvider(t)
-	p.options.Providers[0].Mappings[1] = auth.Mapping{Group: "staff", Role: auth.Admin, Team: "staff"}
+	p.options.Providers[0].Mappings[1] = auth.Mapping{Group: "staff", Role: auth.Admin, Team: "staff", Everything: true}
 	s := p.node()
 	requireResponse(t, s.asMember(getQuery, "staff", p.signInWithGroups(s, "shop staff")...), 403, "not available")
 }

@@ -106,7 +106,7 @@ func TestEveryWriteIsCountedOnce(t *testing.T) {
 	send("POST /v1/metrics/v1/metrics", "Bearer unknown", protobuf, "", 404, " wrong_url")
 
 	send(text, "Bearer reader", "", "", 403, "reader forbidden")
-	send(text, "Bearer removed", "", "", 401, "removed unauthorized")
+	send(text, "Bearer removed", "", "", 503, "removed unauthorized")
 	send(text, "Bearer unknown", "", "", 401, " unauthorized")
 	send(text, basic("nobody:wrong"), "", "", 401, " unauthorized")
 	send(text, basic("user:wrong"), "", "", 401, "user unauthorized")

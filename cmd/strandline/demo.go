@@ -35,5 +35,6 @@ The demo reads no configuration. It stores its data in a temporary directory, wh
 
 	cmd.Flags().StringVar(&o.Listen, "listen", demo.DefaultListen, "address of the web UI and the API; if the default port is in use, a free one is selected")
 	cmd.Flags().BoolVar(&o.Insecure, "insecure", false, "allow a non-loopback address, which gives everyone who can connect full access to the demo")
+	cmd.Flags().StringSliceVar(&o.Hosts, "hosts", nil, "public host names under which the demo can be opened, such as demo.example")
 	return cmd
 }

@@ -36,7 +36,8 @@ func TestSubscriptionFollowsItsAuthorWithAuthorScope(t *testing.T) {
 		reload := func(id auth.Identity) {
 			rotations++
 			a, err := auth.New(&auth.Options{Tokens: []auth.Token{
-				{Name: id.Name, Hash: strings.Repeat("0123456789"[rotations:][:1], 64), Role: id.Role, Team: id.Team, Scope: id.Scope}}})
+				{Name: id.Name, Hash: strings.Repeat("0123456789"[rotations:][:1], 64), Role: id.Role, Team: id.Team,
+					Scope: id.Scope, Everything: id.Scope == nil}}})
 			require.NoError(w.t, err)
 			access.Store(a)
 		}

@@ -29,6 +29,8 @@ import (
 var (
 	// ErrDenied: the credentials are missing or wrong. 401.
 	ErrDenied = errors.New("credentials are missing or invalid")
+	// ErrFormerToken is the ErrDenied of a token that has expired, or has been removed or revoked. 401, or 503 for a write.
+	ErrFormerToken = fmt.Errorf("%w", ErrDenied)
 	// ErrGuessed: too many passwords were tried for a name; nobody has looked at this one. 503.
 	ErrGuessed = errors.New("too many failed sign-in attempts for this user name; retry later")
 	// ErrNoMapping means that a provider or CA has authenticated the client, but no Mapping matches it. 403.
@@ -80,6 +82,8 @@ type Token struct {
 	Scope      *scope.Scope // nil: that of the team, or all series
 	Everything bool         // confirms that Scope is meant to be nil
 	Expires    time.Time    // zero: never
+	// Revoked rejects the token and its sessions. The entry still defines its team, so the stored work of the team continues.
+	Revoked bool
 }
 
 func (t *Token) entry() entry { return entryOf("token", "", strings.ToLower(t.Hash)) }
@@ -121,6 +125,7 @@ type Identity struct {
 	session session // zero: the secret itself was shown
 
 	everything bool         // see User.Everything
+	revoked    bool         // see Token.Revoked
 	matches    *matches     // nil if only one mapping matches, or none; see Authenticator.Choices
 	membership *membership  // nil unless an Authenticator has returned the identity
 	narrowing  *scope.Scope // see Narrow
@@ -206,8 +211,8 @@ type Authenticator struct {
 }
 
 // New returns an Authenticator. It reports all invalid options at once. Each error wraps ErrBadOptions and names the
-// entry, but never its hash. It is an error if a team or a credential loses the scope that it has in Options.Previous;
-// see Team.Everything.
+// entry, but never its hash. It is an error if a member of a team has no scope, or if a credential loses the scope that
+// it has in Options.Previous; see Team.Everything.
 func New(o *Options) (*Authenticator, error) {
 	a := &Authenticator{users: map[string]User{}, tokens: map[[sha256.Size]byte]*tokenUse{}, known: map[entry]Identity{}, clock: o.Clock}
 	if a.clock == nil {
@@ -245,7 +250,7 @@ func New(o *Options) (*Authenticator, error) {
 			continue
 		}
 		a.addToken(t, [sha256.Size]byte(sum), o.Previous)
-		id := Identity{Name: t.Name, Role: t.Role, Limits: t.Limits, Team: t.Team, Scope: t.Scope, everything: t.Everything, entry: t.entry()}
+		id := Identity{Name: t.Name, Role: t.Role, Limits: t.Limits, Team: t.Team, Scope: t.Scope, everything: t.Everything, revoked: t.Revoked, entry: t.entry()}
 		if !t.Expires.IsZero() {
 			id.expires = max(1, t.Expires.Unix())
 		}
@@ -293,8 +298,11 @@ func (a *Authenticator) Holds(id Identity, need Role) bool {
 	return ok && err == nil && a.holdsChoice(id) && now.Role.Allows(need) && now.Reads().String() == id.Narrow(nil).Reads().String()
 }
 
-// unexpired returns id, or only its name and ErrDenied if its credential has expired.
+// unexpired returns id, or only its name and ErrDenied if its credential has expired or is revoked.
 func (a *Authenticator) unexpired(id Identity) (Identity, error) {
+	if id.revoked {
+		return Identity{Name: id.Name}, fmt.Errorf("%w: the file of this token on the server is empty, missing or invalid", ErrDenied)
+	}
 	if id.expires != 0 && id.expires <= a.clock.Now().Unix() {
 		return Identity{Name: id.Name}, fmt.Errorf("%w: they expired at %s", ErrDenied, time.Unix(id.expires, 0).UTC().Format(time.RFC3339))
 	}

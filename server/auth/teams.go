@@ -26,7 +26,7 @@ type Team struct {
 	AlsoReads *scope.Scope
 	// Limits apply to the team's credentials together, and separately to its stored rules.
 	Limits quota.Limits
-	// Everything confirms that a team without a Scope is meant to have all series. See Authenticator.UnscopedTeams.
+	// Everything confirms that a team without a Scope is meant to have all series.
 	Everything bool
 	// Removed confirms that the team no longer exists, although it has stored work. No credential may refer to it.
 	Removed bool
@@ -77,10 +77,17 @@ func (a *Authenticator) addTeams(o *Options) error {
 	for key, id := range a.known {
 		id.Team = a.TeamID(id.Team)
 		a.known[key] = id
-		if a.removedTeams[id.Team] {
+
+		t := a.teams[id.Team]
+		teamHasScope := t != nil && (t.Scope != nil || t.Everything)
+		switch {
+		case a.removedTeams[id.Team]:
 			errs = append(errs, fmt.Errorf("%s belongs to the removed team %q; delete it, or change its team", id.credential(), id.Team))
-		} else if a.teams[id.Team] == nil && id.Scope == nil && listsTeams { // A typing error must not grant access to all series.
+		case t == nil && id.Scope == nil && listsTeams: // A typing error must not grant access to all series.
 			errs = append(errs, fmt.Errorf("%s has no scope, and its team %q is not listed in teams", id.credential(), id.Team))
+		case id.Team != "" && !teamHasScope && id.Scope == nil && !id.everything: // Nor must an omission.
+			errs = append(errs, fmt.Errorf("%s belongs to the team %q, which has no scope; set the team's scope in teams, "+
+				"or grant access to all series with `scope: everything`", id.credential(), id.Team))
 		}
 	}
 	for _, id := range a.known {
@@ -105,6 +112,7 @@ func (a *Authenticator) addTeams(o *Options) error {
 		a.known[key] = id
 	}
 	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
+	errs = slices.CompactFunc(errs, func(x, y error) bool { return x.Error() == y.Error() }) // A file can have several tokens.
 	return errors.Join(errs...)
 }
 

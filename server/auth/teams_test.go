@@ -21,9 +21,10 @@ func scopeFrom(t *testing.T, text string) *scope.Scope {
 	return s
 }
 
-// editorToken returns a token whose name is its secret.
+// editorToken returns a token whose name is its secret. Without scopeText, it has the scope of its team, or all series.
 func editorToken(t *testing.T, name, team, scopeText string) Token {
-	return Token{Name: name, Hash: fmt.Sprintf("%x", sha256.Sum256([]byte(name))), Role: Editor, Team: team, Scope: scopeFrom(t, scopeText)}
+	return Token{Name: name, Hash: fmt.Sprintf("%x", sha256.Sum256([]byte(name))), Role: Editor, Team: team, Scope: scopeFrom(t, scopeText),
+		Everything: scopeText == ""}
 }
 
 func withTeams(t *testing.T, teams []Team, tokens ...Token) *Authenticator {

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"strconv"
 	"sync/atomic"
 
@@ -53,12 +54,15 @@ func (a *Authenticator) identifyToken(secret string) (id Identity, known bool, e
 	if t := a.tokens[sum]; t != nil {
 		t.lastUsed.Store(a.clock.Now().Unix())
 		id, err = a.unexpired(a.known[t.entry()])
-		return id, true, err
+		if err != nil {
+			return id, true, fmt.Errorf("%.0w%w", ErrFormerToken, err)
+		}
+		return id, true, nil
 	}
 
 	for _, t := range a.removedTokens {
 		if t.sum == sum {
-			return Identity{Name: t.Name}, true, ErrDenied
+			return Identity{Name: t.Name}, true, ErrFormerToken
 		}
 	}
 	return Identity{}, false, nil

@@ -59,7 +59,8 @@ func TestRotationCanBeObserved(t *testing.T) {
 		require.Equal(t, map[string]int64{"1": start + 60}, lastUses(t, a))
 
 		id, err := a.Identify("Bearer old")
-		require.Equal(t, ErrDenied, err, "the response must equal that for an unknown token")
+		require.ErrorIs(t, err, ErrFormerToken)
+		require.EqualError(t, err, ErrDenied.Error(), "the message must equal that for an unknown token")
 		require.Equal(t, Identity{Name: "agent"}, id)
 
 		id, err = withSecrets(t, a, "new", "old").Identify("Bearer old")

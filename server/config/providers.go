@@ -25,19 +25,14 @@ func (c *Config) AuthOptions() *auth.Options {
 }
 
 func (c *Config) checkAccess() (errs []error) {
-	if _, err := auth.New(&auth.Options{Users: c.Users, Tokens: c.Tokens}); err != nil {
-		errs = append(errs, fmt.Errorf("users and tokens: %w: %w", ErrBadValue, err))
-	}
-	if _, err := auth.New(&auth.Options{Providers: c.OIDCProviders, Certificates: c.ClientCertificates}); err != nil {
-		errs = append(errs, fmt.Errorf("oidc-providers or client-certificates: %w: %w", ErrBadValue, err))
-	}
-	if o := c.AuthOptions(); o == nil && len(c.Teams) > 0 {
-		errs = append(errs, fmt.Errorf("teams: %w: no user, token or mapping is configured, so every client would have access to all series", ErrBadValue))
-	} else if len(errs) == 0 && len(c.Teams) > 0 {
+	if o := c.AuthOptions(); o != nil {
 		if _, err := auth.New(o); err != nil {
 			errs = append(errs, fmt.Errorf("%w: %w", ErrBadValue, err))
 		}
+	} else if len(c.Teams) > 0 {
+		errs = append(errs, fmt.Errorf("teams: %w: no user, token or mapping is configured, so every client would have access to all series", ErrBadValue))
 	}
+
 	if c.ExternalURL == "" && slices.ContainsFunc(c.OIDCProviders, func(p auth.Provider) bool { return p.ClientID != "" }) {
 		errs = append(errs, fmt.Errorf("oidc-providers: %w: client-id requires external-url, the URL at which users open the web UI", ErrBadValue))
 	}

@@ -57,7 +57,7 @@ func readTokenHashes(file string) (hashes []string, _ error) {
 }
 
 // RereadTokens returns a copy of c with the current contents of its token files, or c itself if they have not changed.
-// A file that is missing or invalid keeps its previous tokens. The error reports such files, and the result is valid
+// The tokens of a file that is empty, missing or invalid are revoked. The error reports such files, and the result is valid
 // even then.
 func (c *Config) RereadTokens() (*Config, error) {
 	out := *c
@@ -67,12 +67,18 @@ func (c *Config) RereadTokens() (*Config, error) {
 	var errs []error
 	for _, e := range c.tokenEntries {
 		hashes, err := e.currentHashes()
-		if err != nil {
+		revoked := err != nil
+		if revoked {
 			errs = append(errs, fmt.Errorf("token %q: %w", e.token.Name, err))
-		} else if !slices.Equal(hashes, e.hashes) {
-			e.hashes = hashes
-			changed = true
+
+			// The tokens stay listed, so that authentication stays on, and so that their senders are recognized and retry
+			// while the file is being rewritten.
+			hashes = e.hashes
 		}
+
+		changed = changed || revoked != e.token.Revoked || !slices.Equal(hashes, e.hashes)
+		e.hashes = hashes
+		e.token.Revoked = revoked
 		out.addTokenEntry(e)
 	}
 	if !changed {

@@ -46,7 +46,9 @@ func TestRereadTokens(t *testing.T) {
 	}
 	tokensOf := func(c *Config) (list []string) {
 		for _, token := range c.Tokens {
-			list = append(list, fmt.Sprintf("%s %s %s", token.Name, token.Role, token.Hash))
+			if !token.Revoked {
+				list = append(list, fmt.Sprintf("%s %s %s", token.Name, token.Role, token.Hash))
+			}
 		}
 		return list
 	}
@@ -71,12 +73,23 @@ func TestRereadTokens(t *testing.T) {
 	write("b", "")
 	rotated, err := both.RereadTokens()
 	require.ErrorContains(t, err, `token "b"`)
-	require.Equal(t, []string{describe("a", "write", newToken), b, c}, tokensOf(rotated), "tokens while another file is invalid")
+	require.Equal(t, []string{describe("a", "write", newToken), c}, tokensOf(rotated), "tokens while another file is empty")
 
 	for _, line := range []string{"AB==", "# the token of the agents"} {
 		write("a", newToken+"\n"+line)
-		kept, err := rotated.RereadTokens()
+		invalid, err := rotated.RereadTokens()
 		require.ErrorContains(t, err, "has several lines", "error for the line %q", line)
-		require.Same(t, rotated, kept, "result for the line %q", line)
+		require.Equal(t, []string{c}, tokensOf(invalid), "tokens for the line %q", line)
 	}
+
+	write("a", newToken)
+	unchanged, err = rotated.RereadTokens()
+	require.Error(t, err)
+	require.Same(t, rotated, unchanged, "result while a file stays empty")
+
+	write("b", "b")
+	require.NoError(t, os.Remove(filepath.Join(dir, "a")))
+	restored, err := rotated.RereadTokens()
+	require.ErrorIs(t, err, os.ErrNotExist)
+	require.Equal(t, []string{b, c}, tokensOf(restored), "tokens after one file is restored and another is deleted")
 }

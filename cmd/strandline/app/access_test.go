@@ -115,7 +115,7 @@ client-certificates: [{subject: agent, role: write}, {subject: "spiffe://example
 	require.Empty(t, get("query?query=m", elsewhere).Header.Get("Access-Control-Allow-Origin"), "another site can read with the certificate")
 	withToken := http.Header{"Origin": elsewhere["Origin"], "Authorization": {"Bearer t"}}
 	require.NotEmpty(t, get("query?query=m", withToken).Header.Get("Access-Control-Allow-Origin"))
-	require.Equal(t, [2]int{403, 403}, statuses(issueCertificate(t, ca, named("staff")), none))
+	require.Equal(t, [2]int{503, 403}, statuses(issueCertificate(t, ca, named("staff")), none))
 	require.Equal(t, [2]int{0, 0}, statuses(issueCertificate(t, issueCertificate(t, nil, named("CA")), named("agent")), none))
 	require.Equal(t, [2]int{401, 401}, statuses(&tls.Certificate{}, none))
 	require.Equal(t, [2]int{403, 200}, statuses(&tls.Certificate{}, http.Header{"Authorization": {"Bearer t"}}))

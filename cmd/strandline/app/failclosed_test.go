@@ -1,12 +1,19 @@
 package app
 
 import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/crypto/bcrypt"
 
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 func TestReloadDoesNotOpenAccess(t *testing.T) {
@@ -17,8 +24,8 @@ func TestReloadDoesNotOpenAccess(t *testing.T) {
 	c.as("admin").write(`load{namespace="shop"} 1`, `load{namespace="pay"} 2`)
 	for file, reason := range map[string]string{
 		"":                                 "a reload never turns authentication off",
-		"teams: [{name: shop}]\n" + tokens: "no longer has a scope",
-		tokens:                             "no longer has a scope",
+		"teams: [{name: shop}]\n" + tokens: "which has no scope",
+		tokens:                             "which has no scope",
 		teams + "tokens:\n" + token("shop", "read", ""): "no longer has a scope or a team",
 	} {
 		require.Contains(t, c.refuseReload(0, file), reason)
@@ -31,17 +38,59 @@ func TestReloadDoesNotOpenAccess(t *testing.T) {
 	c.reload(0, teams+tokens)
 	c.reload(0, "teams: [{name: shop, scope: everything}]\n"+tokens)
 	c.as("shop").awaitResult("sum(load)", "{} 3")
-	require.NotContains(t, c.as("admin").get("/api/v1/notifications"), "has no scope")
 }
 
-func TestTeamWithoutScopeIsReported(t *testing.T) {
+func TestTeamWithoutScopeIsRejected(t *testing.T) {
 	t.Parallel()
-	file := "teams: [{name: shop}, {name: pay}, {name: ops, scope: everything}]\ntokens:\n" + token("shop", "read", "team: shop") +
-		token("pay", "read", `team: pay, scope: ['{namespace="pay"}']`) + token("ops", "read", "team: ops")
-	settings, err := config.Load([]byte(file), nil)
+	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
 	require.NoError(t, err)
-	require.Equal(t, []string{"team \"shop\" has no scope, so it has access to all series; add its scope, or confirm this with `scope: everything`"}, settings.Warnings())
-	require.Contains(t, startCompany(t, file).as("admin").get("/api/v1/notifications"), `The team \"shop\" has no scope`)
+	pem := filepath.Join(t.TempDir(), "unused.pem")
+	tls := fmt.Sprintf("tls-cert: %q\ntls-key: %[1]q\ntls-client-ca: %[1]q\n", pem)
+
+	for _, credential := range []string{
+		"tokens: [{name: a, sha256: " + strings.Repeat("ab", 32) + ", MEMBER}]",
+		"users: [{name: a, password-hash: '" + string(hash) + "', MEMBER}]",
+		"oidc-providers: [{issuer: 'https://id.example', audiences: [a], mappings: [{group: a, MEMBER}]}]",
+		tls + "client-certificates: [{subject: a, MEMBER}]",
+	} {
+		load := func(teams, scope string) error {
+			_, err := config.Load([]byte(teams+"\n"+strings.Replace(credential, "MEMBER", "role: read, team: shop"+scope, 1)), nil)
+			return err
+		}
+
+		for _, teams := range []string{"", "teams: [{name: shop}]"} {
+			require.ErrorContains(t, load(teams, ""), `the team "shop", which has no scope`, credential)
+			require.NoError(t, load(teams, ", scope: everything"), credential)
+			require.NoError(t, load(teams, `, scope: ['{namespace="shop"}']`), credential)
+		}
+		require.NoError(t, load("teams: [{name: shop, scope: everything}]", ""), credential)
+		require.NoError(t, load(`teams: [{name: shop, scope: ['{namespace="shop"}']}]`, ""), credential)
+	}
+}
+
+func TestForeignHostIsRejectedByDefault(t *testing.T) {
+	t.Parallel()
+	listen := testport.Addr(t)
+	s := startEmbedded(t, embeddedConfig(t, t.TempDir(), "listen", listen))
+	status := func(host string) int {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+listen+"/api/v1/labels", nil)
+		require.NoError(t, err)
+		req.Host = host
+
+		res, err := http.DefaultClient.Do(req)
+		require.NoError(t, err)
+		require.NoError(t, res.Body.Close())
+		return res.StatusCode
+	}
+	machine, err := os.Hostname()
+	require.NoError(t, err)
+
+	require.Equal(t, http.StatusMisdirectedRequest, status("program.example"))
+	require.Equal(t, http.StatusOK, status(machine))
+
+	// The handler is behind the sign-in of the program.
+	w := serveRequest(s.Handler("/"), "POST", "https://program.example/api/v1/import", "m 1", "Origin", "https://program.example")
+	require.Equal(t, http.StatusNoContent, w.Code, w.Body.String())
 }
 
 func TestEverythingInAListIsRejected(t *testing.T) {

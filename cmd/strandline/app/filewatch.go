@@ -39,7 +39,7 @@ func (in *instance) rereadTokens() {
 		err = errors.Join(err, in.applyTokens(&next))
 	}
 	if first := in.env.reloads.recordTokens(err); first {
-		in.env.log.Error("failed to reread token files; their previous tokens are still accepted", "err", err)
+		in.env.log.Error("failed to reread token files; their tokens are rejected until the files are valid", "err", err)
 	}
 }
 

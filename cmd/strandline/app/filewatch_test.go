@@ -74,7 +74,7 @@ func TestTokenFilesAreReread(t *testing.T) {
 
 	s.replace("reader", "")
 	s.await("/metrics", "strandline_config_last_reload_successful 0")
-	s.awaitStatus(newToken, http.StatusOK)
+	s.awaitStatus(newToken, http.StatusUnauthorized)
 
 	s.replace("reader", newToken)
 	s.awaitStatus(oldToken, http.StatusUnauthorized)
@@ -87,6 +87,31 @@ func TestTokenFilesAreReread(t *testing.T) {
 	s.awaitStatus(oldToken, http.StatusOK)
 	_, metrics := s.request(http.MethodGet, "/metrics", "")
 	require.Contains(t, metrics, "strandline_config_last_reload_successful 0", "a rotation must not hide a failed reload")
+}
+
+func TestEmptiedTokenFileRevokesItsTokens(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "only")
+	s := startWatchedServer(t, dir, "false", "strandline.yml", fmt.Sprintf("tokens: [{name: only, role: admin, file: %q}]", file), "only", fixtureToken)
+	writeStatus := func() int {
+		res, _ := s.request(http.MethodPost, "/api/v1/import", "m 1")
+		return res.StatusCode
+	}
+
+	for _, revoke := range []func(){
+		func() { s.replace("only", "") },
+		func() { require.NoError(t, os.Remove(file)) },
+	} {
+		revoke()
+		s.awaitStatus(fixtureToken, http.StatusUnauthorized)
+		s.awaitStatus("unknown", http.StatusUnauthorized)
+		require.Equal(t, http.StatusServiceUnavailable, writeStatus(), "a sender must keep its samples")
+
+		s.replace("only", fixtureToken)
+		s.awaitStatus(fixtureToken, http.StatusOK)
+		require.Equal(t, http.StatusNoContent, writeStatus())
+	}
+	s.await("/metrics", `strandline_write_requests_total{credential="only",outcome="unauthorized"} 2`)
 }
 
 func TestConfigurationIsReloadedAutomatically(t *testing.T) {

@@ -66,7 +66,7 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 	f.gate.hasPeer = c.Standby.At != "" || c.Standby.Of != ""
 	conns := maxConnections(c, debug.SetMemoryLimit(-1))
 	o := &server.Options{
-		ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts,
+		ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, OwnHosts: ownHosts(c),
 		TenantLabel: c.TenantLabel, AccessDiffers: env.accessDiffers,
 		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(conns, maxOpenFiles()),
 		Ready: env.health.ready, Degraded: env.health.degraded, Primary: f.gate.checkPrimary,
@@ -212,6 +212,15 @@ func externalURL(c *config.Config) *url.URL {
 	}
 	u, _ := url.Parse(c.ExternalURL) // validated by config.Load
 	return u
+}
+
+// ownHosts returns the listen address and the host name of the machine, which publicURL uses in links.
+func ownHosts(c *config.Config) []string {
+	hosts := []string{c.Listen}
+	if name, err := os.Hostname(); err == nil {
+		hosts = append(hosts, name)
+	}
+	return hosts
 }
 
 // publicURL returns external-url or, like Prometheus, a URL made of the host name and the port of addr.

@@ -61,7 +61,7 @@ func loadSettings(host *Config) (*settings, error) {
 }
 
 // reload loads the settings again and applies those that do not require a restart. If it fails, the
-// previous settings stay in effect.
+// previous settings stay in effect, with the current contents of their token files.
 func (in *instance) reload() error {
 	env := in.env
 	before := in.digestFiles()
@@ -82,6 +82,7 @@ func (in *instance) reload() error {
 	if err != nil {
 		env.reloads.failed()
 		env.log.Error("config not reloaded", "err", err)
+		in.rereadTokens() // The cause can be an emptied token file, whose tokens must not outlast the reload.
 		return err
 	}
 	setLevel(&env.level, next.LogLevel)

@@ -58,14 +58,10 @@ func (e *environment) accessDiffers(key string, permissive bool) bool {
 	return other > same || other > 0 && other == same && permissive
 }
 
-// teamProblems reports the teams that lack a scope, or whose credentials do not determine what they own.
+// teamProblems reports the teams whose credentials do not determine what they own.
 func teamProblems(a *auth.Authenticator, since time.Time) (list []condition.Problem) {
 	if a == nil {
 		return nil
-	}
-	for _, team := range a.UnscopedTeams() {
-		text := fmt.Sprintf("The team %q has no scope, so it has access to all series.", team)
-		list = append(list, condition.TeamUnscoped.WithRemedy(text, since))
 	}
 	for _, team := range a.DividedTeams() {
 		text := fmt.Sprintf("The editors of team %q have different scopes, so their results get different values of the label %s, "+

@@ -134,7 +134,8 @@ func TestSelectorOfSeveralTeamsIsShared(t *testing.T) {
 func TestTenantsOfOneTeam(t *testing.T) {
 	t.Parallel()
 	c := startCompany(t, "tenant-label: tenant\ntokens:\n"+
-		token("prod", "editor", `team: shop, scope: ['{tenant="prod"}']`)+token("dev", "editor", `team: shop, scope: ['{tenant="dev"}']`)+token("sre", "editor", "team: sre"))
+		token("prod", "editor", `team: shop, scope: ['{tenant="prod"}']`)+token("dev", "editor", `team: shop, scope: ['{tenant="dev"}']`)+
+		token("sre", "editor", "team: sre, scope: everything"))
 	prod, dev, admin := c.as("prod"), c.as("dev"), c.as("admin")
 	prod.save(202, "g", `{record: r, expr: vector(9)}`)
 	prod.save(202, "g", `{record: r, expr: vector(1)}`)
@@ -208,8 +209,8 @@ func TestNarrowerMemberOfTeam(t *testing.T) {
 
 func TestTeamLimitsApplyToRules(t *testing.T) {
 	t.Parallel()
-	c := startCompany(t, "teams: [{name: shop, limits: {max-query-samples: 2}}, {name: small, limits: {max-series: 1}}]\ntokens:\n"+token("shop", "editor", "team: shop")+
-		token("small", "editor", "team: small")+token("bank", "editor", `team: bank, max-query-samples: 2, scope: ['{a!="x"}']`))
+	c := startCompany(t, "teams: [{name: shop, scope: everything, limits: {max-query-samples: 2}}, {name: small, scope: everything, limits: {max-series: 1}}]\n"+
+		"tokens:\n"+token("shop", "editor", "team: shop")+token("small", "editor", "team: small")+token("bank", "editor", `team: bank, max-query-samples: 2, scope: ['{a!="x"}']`))
 	c.as("admin").write(`load{a="1"} 1`, `load{a="2"} 1`, `load{a="3"} 1`)
 	for _, team := range []string{"shop", "bank", "small", "admin"} {
 		c.as(team).save(202, team, `{record: `+team+`, expr: load}`)

@@ -48,7 +48,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"WebhookBehind": breakWebhook, "ScrapesSkipped": scrapeTooManyTargets, "DiscoveryFails": breakDiscovery,
 		"RetentionReductionPending": shortenRetention, "RetentionNotApplied": restoreOverSizeLimit, "ObjectsReplaced": restoreSnapshotOfTier,
 		"KafkaSamplesMissing": shareKafkaGroup, "SeriesShared": mergeResources,
-		"TeamUnscoped": omitScopeOfTeam, "NoAlertmanager": discoverNoAlertmanager, "RuleResultsOutdated": sendTooLateForRepair,
+		"NoAlertmanager": discoverNoAlertmanager, "RuleResultsOutdated": sendTooLateForRepair,
 		"RemoteWriteIncomplete": renameFailingDestination, "RemoteWriteMixesMetrics": forwardOwnMetrics,
 		"PrimaryUnreachable": killPrimary, "StandbyStopped": omitSettingOfStandby, "StandbyDiffers": changeSettingOfStandby,
 		"StandbyIncomplete": rejectSamplesOnStandby, "AlertsHeld": pauseSender,
@@ -313,7 +313,7 @@ func removeTeam(t *testing.T, d *drill) {
 	hash, err := bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)
 	require.NoError(t, err)
 	users := func(team string) string {
-		return fmt.Sprintf("users: [{name: ann, password-hash: %q, role: editor, team: %s}]\n", hash, team)
+		return fmt.Sprintf("users: [{name: ann, password-hash: %q, role: editor, team: %s, scope: everything}]\n", hash, team)
 	}
 	d.inside = "http://ann:pw@" + s.addr()
 	d.outside = "" // Prometheus has no credentials.

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/crypto/bcrypt"
 )
 
 // restart replaces a server by one with other flags.
@@ -105,20 +104,6 @@ func mergeResources(t *testing.T, d *drill) {
 	require.Equal(t, http.StatusOK, status, body)
 	d.fires(t)
 	d.restart(t, s, dir)
-}
-
-func omitScopeOfTeam(t *testing.T, d *drill) {
-	file := filepath.Join(t.TempDir(), "strandline.yml")
-	write(t, file, "log-level: info")
-	s := d.single(t, t.TempDir(), "--config", file)
-	hash, err := bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)
-	require.NoError(t, err)
-	users := fmt.Sprintf("users: [{name: ann, password-hash: %q, role: editor, team: shop}]\n", hash)
-	d.inside = "http://ann:pw@" + s.addr()
-	d.outside = "" // Prometheus has no credentials.
-	reloadWith(t, s, file, users+"teams: [{name: shop}]\n")
-	d.fires(t)
-	reloadWith(t, s, file, users+"teams: [{name: shop, scope: everything}]\n")
 }
 
 func discoverNoAlertmanager(t *testing.T, d *drill) {

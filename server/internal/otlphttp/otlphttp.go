@@ -94,7 +94,7 @@ func rpcCode(httpStatus int) int {
 	switch httpStatus {
 	case fasthttp.StatusUnauthorized:
 		return codeUnauthenticated
-	case fasthttp.StatusForbidden, fasthttp.StatusMisdirectedRequest:
+	case fasthttp.StatusForbidden:
 		return codePermissionDenied
 	case fasthttp.StatusNotFound, fasthttp.StatusMethodNotAllowed:
 		return codeUnimplemented

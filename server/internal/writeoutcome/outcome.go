@@ -10,7 +10,7 @@ const (
 	Stored  Outcome = "stored"
 	Partial Outcome = "partial" // some series or lines were rejected, and any others were stored
 
-	// Senders discard the request after these.
+	// Senders discard the request after these, unless the server's settings are the cause and the status is therefore 503.
 	Unauthorized Outcome = "unauthorized"
 	Forbidden    Outcome = "forbidden"
 	WrongURL     Outcome = "wrong_url"
@@ -72,7 +72,7 @@ func Of(rc *fasthttp.RequestCtx) Outcome {
 		return Unauthorized
 	case fasthttp.StatusForbidden:
 		return Forbidden
-	case fasthttp.StatusNotFound, fasthttp.StatusMethodNotAllowed, fasthttp.StatusMisdirectedRequest:
+	case fasthttp.StatusNotFound, fasthttp.StatusMethodNotAllowed:
 		return WrongURL
 	case fasthttp.StatusRequestEntityTooLarge:
 		return TooLarge

@@ -484,7 +484,7 @@ groups:
       max without (instance, node) (strandline_write_sender_rejected_seconds{outcome!~"partial|quota"})
     labels: {severity: critical}
     annotations:
-      summary: "The writes of {{ or $labels.address \"several addresses\" }} with {{ with $labels.credential }}the credential {{ . }}{{ else }}no known credential{{ end }} are rejected ({{ $labels.outcome }}), and their samples are lost."
+      summary: "The writes of {{ or $labels.address \"several addresses\" }} with {{ with $labels.credential }}the credential {{ . }}{{ else }}no known credential{{ end }} are rejected ({{ $labels.outcome }}), so their samples are not stored."
       description: "Search the server log for the address to find the error and the sender's User-Agent. Correct the sender, or add its token again if it was missed in a rotation. See `strandline manual ingestion`."
   - alert: StrandlineSenderThrottled
     expr: >-
@@ -544,14 +544,6 @@ groups:
     annotations:
       summary: "kube-state-metrics is not scraped, because it runs in a namespace that is not trusted."
       description: "The notifications in the web UI show the namespace. If you have installed it there, add the namespace to kubernetes-trusted-namespaces, or to kubernetes.stateMetricsNamespaces in the Helm chart. Otherwise, remove kube-state-metrics from kubernetes-scrape."
-  - alert: StrandlineTeamUnscoped
-    expr: >-
-      max without (condition, instance, node) (strandline_condition_active{condition="StrandlineTeamUnscoped"} == 1)
-    for: 15m
-    labels: {severity: warning}
-    annotations:
-      summary: "A team has no scope, so it has access to all series."
-      description: "Add its scope, or confirm this with `scope: everything`. See `strandline manual teams`."
   - alert: StrandlineTierFull
     expr: >-
       max without (tier) (strandline_tier_full) == 1 unless strandline_read_only == 1

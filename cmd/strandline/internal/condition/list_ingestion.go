@@ -23,7 +23,7 @@ var (
 		name:     "StrandlineSenderRejected",
 		severity: critical,
 		expr:     `max without (instance, node) (strandline_write_sender_rejected_seconds{outcome!~"partial|quota"})`,
-		summary:  "The writes of " + senderTemplate + " are rejected ({{ $labels.outcome }}), and their samples are lost.",
+		summary:  "The writes of " + senderTemplate + " are rejected ({{ $labels.outcome }}), so their samples are not stored.",
 		remedy:   "Search the server log for the address to find the error and the sender's User-Agent. Correct the sender, or add its token again if it was missed in a rotation. See `strandline manual ingestion`.",
 	})
 

@@ -77,15 +77,6 @@ var (
 		remedy:   "Users may be unable to sign in, and JWTs with a new key are rejected. The server log has the cause. Check the provider, the network, its CA certificate and the client secret.",
 	})
 
-	TeamUnscoped = declare(Condition{
-		name:     "StrandlineTeamUnscoped",
-		severity: warning,
-		wait:     15 * time.Minute,
-		scope:    perPair,
-		summary:  "A team has no scope, so it has access to all series.",
-		remedy:   "Add its scope, or confirm this with `scope: everything`. See `strandline manual teams`.",
-	})
-
 	TeamScopesAmbiguous = declare(Condition{
 		name:     "StrandlineTeamScopesAmbiguous",
 		severity: notice,

@@ -20,7 +20,9 @@ type Options struct {
 	AnyPort bool
 	// Insecure allows a Listen address other than loopback.
 	Insecure bool
-	Version  string
+	// Hosts is the setting hosts of the server: the public names under which the demo can be opened.
+	Hosts   []string
+	Version string
 	// Out receives the instructions for the user, and Log the warnings. Log must be safe for concurrent use.
 	Out, Log io.Writer
 

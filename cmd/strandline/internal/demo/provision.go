@@ -27,13 +27,14 @@ var files embed.FS
 const backfillPollInterval = 50 * time.Millisecond
 
 // loadSettings returns the settings of the server. They include the SLO only after installSLO.
-func (s *server) loadSettings(addr string, insecure bool) (*config.Config, error) {
+func (s *server) loadSettings(addr string, o *Options) (*config.Config, error) {
 	flags := map[string]string{
 		"data":       filepath.Join(s.dir, "data"),
 		"dashboards": filepath.Join(s.dir, "files", "dashboards"),
 		"rule-files": filepath.Join(s.dir, "files", "rules", "shop.yml"),
 		"listen":     addr,
-		"insecure":   strconv.FormatBool(insecure),
+		"insecure":   strconv.FormatBool(o.Insecure),
+		"hosts":      strings.Join(o.Hosts, ","),
 		"shards":     "1",
 		"log-level":  "warn",
 		// The server's own metrics have no history and react to each click, so they would appear as changes.

@@ -36,7 +36,7 @@ func startServer(ctx context.Context, o *Options, onStopping func()) (*server, e
 	}
 
 	s := &server{dir: dir, api: &client.Client{URL: urlOf(listener)}}
-	settings := func() (*config.Config, error) { return s.loadSettings(listener.Addr().String(), o.Insecure) }
+	settings := func() (*config.Config, error) { return s.loadSettings(listener.Addr().String(), o) }
 	s.app, err = app.Start(ctx, app.Config{Settings: settings, Listener: listener, Log: o.Log, Version: o.Version, OnStopping: onStopping})
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))

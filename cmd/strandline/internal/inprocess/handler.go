@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -56,6 +57,7 @@ func (h *handler) proxy(w http.ResponseWriter, r *http.Request) {
 			if p.Out.Body != nil {
 				p.Out.Body = &requestBody{ReadCloser: p.Out.Body, responded: &x.responded, finished: ctx}
 			}
+			keepMissingLength(p)
 		},
 		ModifyResponse: func(res *http.Response) error {
 			h.prefixLocation(res.Header)
@@ -78,6 +80,20 @@ func rewrite(r *httputil.ProxyRequest) {
 	r.Out.URL.Host = address{}.String()
 	r.Out.URL.RawQuery = r.In.URL.RawQuery // including the parameters that net/url cannot parse
 	r.Out.Header.Del("Expect")             // net/http responds to it when the body is read
+}
+
+// keepMissingLength keeps http.Transport from adding "Content-Length: 0" to an HTTP/1 request that has no length. net/http
+// has ignored any body of that request, so the server must be able to reject it.
+func keepMissingLength(r *httputil.ProxyRequest) {
+	sendsBody := r.In.Method == http.MethodPost || r.In.Method == http.MethodPut
+	hasLength := r.In.ProtoMajor > 1 || r.In.ContentLength != 0 || r.In.Header.Get("Content-Length") != ""
+	if !sendsBody || hasLength {
+		return
+	}
+
+	r.Out.Body = io.NopCloser(strings.NewReader(""))
+	r.Out.ContentLength = -1
+	r.Out.TransferEncoding = []string{"identity"}
 }
 
 // clientAddress returns the address for the audit log and for the client's share of the read budget.

@@ -30,7 +30,7 @@ type release struct {
 		sync.Mutex
 		acknowledged []int64 // timestamps in milliseconds, which are also the values
 		token        string  // of the writer
-		unauthorized int     // writes that were rejected with 401
+		unauthorized int     // writes whose token was rejected
 	}
 }
 
@@ -159,7 +159,10 @@ func (r *release) switchWriter(token string) {
 	r.ledger.token = token
 }
 
-func isUnauthorized(err error) bool { return err != nil && strings.HasPrefix(err.Error(), "401 ") }
+// isUnauthorized ignores the status, which is 503 for a write with a removed token.
+func isUnauthorized(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "credentials are missing or invalid")
+}
 
 func (r *release) acknowledged() []int64 {
 	r.ledger.Lock()
