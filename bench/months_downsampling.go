@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // downsamplingConfig downsamples nearly all of a data set. downsample applies the same rule.
@@ -83,21 +81,18 @@ func (h *history) unalignedResults(ctx context.Context, spec peers.Spec, exprs [
 	return results, err
 }
 
-// downsample applies downsamplingConfig to a data directory. It embeds the engine, so that it can
-// advance the clock through the grace period, for which a server would wait an hour.
+// downsample applies downsamplingConfig to a data directory.
 func downsample(ctx context.Context, dir string) (err error) {
-	c := clock.NewManual(time.Now())
 	rule := model.RetentionRule{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "job", "node")}, DownsampleAfter: day}
-	db, err := engine.Open(dir, &engine.Options{Clock: c, PairLabel: replicaLabel, Retention: historyRetention, RetentionRules: []model.RetentionRule{rule}, MinFreeBytes: -1})
+	db, err := engine.Open(dir, &engine.Options{PairLabel: replicaLabel, Retention: historyRetention, RetentionRules: []model.RetentionRule{rule}, MinFreeBytes: -1})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	raw := blockBytes(db)
-	if err := db.Maintain(ctx); err != nil {
+	if err := db.ConfirmRetention(ctx); err != nil {
 		return err
 	}
-	c.Advance(time.Hour + time.Minute)
 	// Only a flush makes a cutoff known to compactions, so the first round may change nothing.
 	for unchanged, size := 0, raw; unchanged < 2; size = blockBytes(db) {
 		if err := errors.Join(db.Maintain(ctx), db.Flush(ctx)); err != nil {

@@ -44,8 +44,8 @@ func TestDownsampling(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.awaitGracePeriod("n1")
-		clk.Advance(time.Hour + time.Minute)
+		c.awaitWithheld("n1")
+		c.confirmRetention("n1")
 		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Rules[0].DownsampleAfter > 0 })
 		c.raiseLevel(engine.LevelVerified) // Downsampling requires this level, and raising it requires n3.
 		c.stop("n3")
@@ -172,7 +172,7 @@ func (c *trio) downsampledSeries(at string) (n int) {
 	return n
 }
 
-// TestHistoryInNewCluster checks that imported history starts a grace period only if the shards have not
+// TestHistoryInNewCluster checks that imported history waits for a confirmation only if the shards have not
 // applied the downsampling rule yet.
 func TestHistoryInNewCluster(t *testing.T) {
 	start := func(t *testing.T) *trio {
@@ -187,7 +187,7 @@ func TestHistoryInNewCluster(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T) {
 			c := start(t)
 			c.mustWrite("n1", 0, 1900)
-			c.awaitGracePeriod("n1")
+			c.awaitWithheld("n1")
 		})
 	})
 	t.Run("afterwards", func(t *testing.T) {
@@ -205,7 +205,7 @@ func TestHistoryInNewCluster(t *testing.T) {
 			c.upkeep()
 			c.mustWrite("n1", 0, 1900)
 			c.flush("n1")
-			c.await("downsampling without a grace period", func() error { // the clock does not advance
+			c.await("downsampling without a confirmation", func() error {
 				c.upkeep()
 				if c.downsampledSeries("n1") == 0 {
 					return fmt.Errorf("no series is downsampled; withheld: %+v", c.nodes["n1"].db.Stats().Withheld)

@@ -120,6 +120,7 @@ func TestShorterRetentionWithOneDiskFull(t *testing.T) {
 			c.start(name)
 		}
 		c.leads("n1", false)
+		c.confirmRetention("n1")
 		c.await("retention at n1", func() error {
 			for _, m := range c.nodes {
 				if err := m.db.Maintain(t.Context()); err != nil {

@@ -446,9 +446,6 @@ func TestRestoredClusterKeepsHistory(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		c.checkAll()
 		require.True(t, suspended())
-		effects, _, err := c.nodes["n2"].db.PreviewRetentionSettings(t.Context(), c.nodes["n2"].node.Reader(), engine.RetentionSettings{})
-		require.NoError(t, err)
-		require.Zero(t, effects[0].Samples)
 
 		setLimit(limit + 1)
 		time.Sleep(5 * time.Minute)
@@ -461,8 +458,10 @@ func TestRestoredClusterKeepsHistory(t *testing.T) {
 
 		setLimit(1)
 		c.checkAll()
-		require.Contains(t, fmt.Sprint(c.nodes["n1"].db.RetentionWarnings()), "will delete the oldest samples at")
-		time.Sleep(time.Hour + 5*time.Minute)
+		require.True(t, suspended(), "a lower limit")
+
+		c.confirmRetention("n1")
+		time.Sleep(5 * time.Minute)
 		require.False(t, c.holds(0, math.MaxInt64))
 	})
 }
@@ -494,6 +493,6 @@ func TestRecoveredClusterKeepsHistory(t *testing.T) {
 		db := c.nodes["n1"].db
 		require.NoError(t, db.SetRetention(t.Context(), engine.RetentionSettings{Retention: -1, Bytes: 1 << 30}))
 		c.upkeep()
-		require.Contains(t, string(db.Records("retention/size")[0].Value), `"enforced":true`, "the limit applies again once the blocks fit")
+		require.Empty(t, db.Records("retention/size-limit-suspended"), "the limit applies again once the blocks fit")
 	})
 }

@@ -45,53 +45,6 @@ func TestClocksAside(t *testing.T) {
 	})
 }
 
-// TestNoticeOfRetention: a retention that is much shorter than what is stored takes effect an hour
-// after the first node saw it, though that has restarted by then.
-func TestNoticeOfRetention(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := emptyTrio(t, Options{}, nil)
-		clk := clock.NewManual(time.Date(2026, 1, 2, 12, 30, 0, 0, time.UTC))
-		retention := time.Duration(-1)
-		c.engine = func(_ string, o *engine.Options) { o.Clock, o.Retention = clk, retention }
-		c.startAll()
-		old := clk.Now().Unix() - 3*86400
-		c.mustWrite("n1", old, 10)
-		c.mustWrite("n1", clk.Now().Unix(), 10)
-		there := func() bool { return c.holds(old*1000, old*1000+10_000) }
-
-		retention = time.Hour
-		for _, name := range []string{"n1", "n2", "n3"} {
-			c.stop(name)
-			c.start(name)
-		}
-		c.await("the notice", func() error {
-			c.upkeep()
-			for name, m := range c.nodes {
-				if w := m.db.Stats().Withheld; w == nil || w.Until.IsZero() || w.Samples != 100 {
-					return fmt.Errorf("%s has %+v", name, w)
-				}
-			}
-			return nil
-		})
-		clk.Advance(50 * time.Minute)
-		c.stop("n1")
-		c.start("n1")
-		for name := range c.nodes {
-			c.leads(name, true)
-		}
-		if c.upkeep(); !there() {
-			t.Fatal("the samples went before the hour was over")
-		}
-		clk.Advance(11 * time.Minute)
-		c.await("the cut", func() error {
-			if c.upkeep(); there() {
-				return errors.New("what is too old is there")
-			}
-			return nil
-		})
-	})
-}
-
 // upkeep has all nodes propose what is due in the shards that they lead.
 func (c *trio) upkeep() {
 	c.t.Helper()

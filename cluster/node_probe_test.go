@@ -91,9 +91,9 @@ func TestRetentionReportsAreCurrent(t *testing.T) {
 			require.Len(t, reports, 2)
 			return reports["n3"]
 		}
-		require.NotEqual(t, 1000*time.Hour, reportOfN3().Settings.Retention)
+		require.NotEqual(t, 1000*time.Hour, reportOfN3().Proposed.Retention)
 		require.NoError(t, c.nodes["n3"].db.SetRetention(c.ctx, engine.RetentionSettings{Retention: 1000 * time.Hour}))
-		require.Equal(t, 1000*time.Hour, reportOfN3().Settings.Retention)
+		require.Equal(t, 1000*time.Hour, reportOfN3().Proposed.Retention)
 
 		c.stop("n3")
 		c.await("a metadata leader", func() error { _, err := c.nodes["n1"].node.clusterMap.Fresh(c.ctx); return err })

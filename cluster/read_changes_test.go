@@ -202,6 +202,7 @@ func (c *cacheFleet) age() {
 	for _, name := range c.names() {
 		_ = c.nodes[name].db.Flush(ctx)
 	}
+	_ = c.nodes[c.names()[0]].db.ConfirmRetention(ctx) // The jumps of the clock make samples overdue.
 }
 
 func (c *cacheFleet) move() {

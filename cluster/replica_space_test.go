@@ -251,6 +251,7 @@ func TestShorterRetentionFreesFullFollower(t *testing.T) {
 		for _, m := range c.nodes {
 			require.NoError(t, m.db.SetRetention(t.Context(), engine.RetentionSettings{Retention: time.Hour}))
 		}
+		c.confirmRetention("n3")
 		clear(c.acked)
 		time.Sleep(2 * time.Minute)
 		c.awaitCaughtUp("n3")

@@ -202,11 +202,12 @@ func (w *policyWorld) importHistory() {
 	w.expire()
 }
 
-// passHour lets an hour pass, which ends a grace period.
+// passHour lets an hour pass, and tries to confirm any deletion that waits.
 func (w *policyWorld) passHour() {
 	time.Sleep(3 * time.Second) // virtual time, for elections and leadership transfers
 	w.upkeep()
 	w.clock.Advance(61 * time.Minute)
+	_ = w.nodes[w.running()[0]].db.ConfirmRetention(w.t.Context()) // It must fail unless the members agree.
 	w.upkeep()
 	w.expire()
 }
@@ -235,7 +236,7 @@ func (w *policyWorld) step() {
 		}
 	case k == 3:
 		w.change(w.pick(members), engine.RetentionSettings{})
-	case k == 4: // a full disk ends grace periods, but must not replace agreement
+	case k == 4: // a full disk must not replace agreement
 		name := w.pick(members)
 		disk := w.disks.of(name).(*vfs.MemFS)
 		disk.SetFree(policyMinFree / 2)

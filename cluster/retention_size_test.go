@@ -37,6 +37,7 @@ func (c *trio) applySizeLimit(limit int64) {
 	for _, m := range c.nodes {
 		require.NoError(c.t, m.db.SetRetention(c.t.Context(), engine.RetentionSettings{Retention: -1, Bytes: limit}))
 	}
+	c.confirmRetention("n1")
 	c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Bytes == limit })
 	for range 3 { // One node records the cutoff, the leaders commit it, and the followers delete their blocks.
 		for _, m := range c.nodes {

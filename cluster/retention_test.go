@@ -60,19 +60,28 @@ func (c *trio) awaitWarning(text string, names ...string) {
 	})
 }
 
-// awaitGracePeriod runs maintenance until a node reports the end of its grace period.
-func (c *trio) awaitGracePeriod(name string) {
+// awaitWithheld runs maintenance until a node reports a deletion that waits for a confirmation.
+func (c *trio) awaitWithheld(name string) {
 	c.t.Helper()
-	c.await("the grace period", func() error {
+	c.await("the withheld deletion", func() error {
 		c.upkeep()
-		if w := c.nodes[name].db.Stats().Withheld; w == nil || w.Until.IsZero() {
-			return fmt.Errorf("%s has %+v", name, w)
+		if c.nodes[name].db.Stats().Withheld == nil {
+			return fmt.Errorf("%s reports none", name)
 		}
 		return nil
 	})
 }
 
-// TestRetentionConfirmation confirms a reduction through one node, and applies it with a rolling restart.
+// confirmRetention confirms any deletion that waits, through one node.
+func (c *trio) confirmRetention(name string) {
+	c.t.Helper()
+	c.await("the confirmation", func() error {
+		c.upkeep()
+		return c.nodes[name].db.ConfirmRetention(c.t.Context())
+	})
+}
+
+// TestRetentionConfirmation loads a reduction with a rolling restart, and confirms it through one node.
 func TestRetentionConfirmation(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const day = 24 * time.Hour
@@ -88,17 +97,12 @@ func TestRetentionConfirmation(t *testing.T) {
 		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Retention == retention })
 
 		shorter := engine.RetentionSettings{Retention: 10 * day}
-		seen, err := c.nodes["n1"].db.ConfirmRetention(t.Context(), shorter, "")
-		require.NoError(t, err)
-		require.Empty(t, seen.OlderNodes)
-		_, err = c.nodes["n2"].db.ConfirmRetention(t.Context(), shorter, seen.ID)
-		require.NoError(t, err)
 
 		// A confirmation does not replace the agreement of all nodes.
 		require.NoError(t, c.nodes["n2"].db.SetRetention(t.Context(), shorter))
-		clk.Advance(90 * time.Minute)
-		c.awaitWarning("differ from those of", "n2")
-		c.checkAll()
+		for name, m := range c.nodes {
+			require.ErrorIs(t, m.db.ConfirmRetention(t.Context()), engine.ErrRetentionNotAgreed, name)
+		}
 
 		retention = shorter.Retention
 		for _, name := range []string{"n1", "n2", "n3"} {
@@ -106,10 +110,26 @@ func TestRetentionConfirmation(t *testing.T) {
 			c.start(name)
 		}
 		for name, m := range c.nodes {
-			c.awaitGracePeriod(name)
-			require.True(t, m.db.RetentionConfirmed(), name)
+			c.leads(name, true)
+			c.awaitWithheld(name)
+			require.EqualValues(t, 100, m.db.Stats().Withheld.Samples, name)
 		}
+		clk.Advance(90 * time.Minute)
+		c.upkeep()
 		c.checkAll()
+
+		c.confirmRetention("n3")
+		c.await("the deletion", func() error {
+			c.upkeep()
+			if c.holds(0, math.MaxInt64) {
+				return errors.New("the samples are still there")
+			}
+			return nil
+		})
+		for name, m := range c.nodes {
+			require.Nil(t, m.db.Stats().Withheld, name)
+		}
+		clear(c.acked)
 	})
 }
 
@@ -141,7 +161,8 @@ func TestRetentionRules(t *testing.T) {
 		c.mustWrite("n1", clk.Now().Unix(), 10)
 		c.flush("n2")
 		clk.Advance(20 * day)
-		c.awaitGracePeriod("n1")
+		c.awaitWithheld("n1")
+		c.confirmRetention("n1")
 		clk.Advance(2 * time.Hour)
 		c.upkeep()
 		c.checkAll() // not even the default retention applies, because it would delete the series of rule 1
@@ -213,12 +234,14 @@ func TestShorterRetentionNeedsEveryMember(t *testing.T) {
 		shorten("n3")
 		c.awaitWarning("differ from those of n4.", "n1", "n2", "n3")
 		keepsAll()
-		shorten("n4") // which has no samples that require a grace period
-		c.awaitGracePeriod("n4")
+		shorten("n4") // which has no samples that require a confirmation
+		c.awaitWithheld("n1")
+		keepsAll()
 		c.stop("n4")
 		c.awaitWarning("started or removed: n4", "n1", "n2", "n3")
 		keepsAll()
 		c.await("the removal", func() error { return c.nodes["n1"].node.RemoveNode(t.Context(), "n4", true) })
+		c.confirmRetention("n1")
 		c.await("the deletion", func() error {
 			if c.upkeep(); c.holds(old*1000, (old+20)*1000) {
 				return errors.New("the old samples are still there")
@@ -288,9 +311,10 @@ func TestDryRunOfSizeLimit(t *testing.T) {
 		for _, m := range c.nodes {
 			require.NoError(t, m.db.SetRetention(t.Context(), next))
 		}
-		c.awaitGracePeriod(empty.node.name)
+		c.awaitWithheld(holders[1])
 		require.True(t, c.holds(0, math.MaxInt64))
 		clk.Advance(time.Hour)
+		c.confirmRetention(empty.node.name)
 		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Bytes == 1 })
 		c.upkeep()
 		require.False(t, c.holds(0, math.MaxInt64))

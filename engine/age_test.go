@@ -18,7 +18,7 @@ const year = 365 * 24 * time.Hour
 
 // TestClockLeaps: after a restart with a clock that shows a year more, what is not too old
 // by the time before is kept and taken in for a day of running, over further restarts, and
-// then goes, after notice. Samples that come with the new time change nothing about it.
+// then goes. Samples that come with the new time change nothing about it.
 func TestClockLeaps(t *testing.T) {
 	f := newFixture(t, Options{Retention: 30 * 24 * time.Hour})
 	m, old := labels.FromStrings("__name__", "m"), start.UnixMilli()
@@ -59,8 +59,6 @@ func TestClockLeaps(t *testing.T) {
 	}
 	f.open()
 	f.clock.Advance(4 * time.Hour)
-	maintain()
-	f.clock.Advance(retention.GraceDuration)
 	maintain()
 	f.flush()
 	has(3)
@@ -109,7 +107,7 @@ func TestFirstStartWithClockAhead(t *testing.T) {
 
 			restartAt(start.Add(c.ahead))
 			for range 3 {
-				o.Clock.(*clock.Manual).Advance(retention.GraceDuration)
+				o.Clock.(*clock.Manual).Advance(time.Hour)
 				must(t, db.Maintain(t.Context()))
 			}
 			if got := storedTimes(t, db, "__name__", "m"); !slices.Equal(got, want) {

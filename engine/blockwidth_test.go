@@ -70,6 +70,7 @@ func (f *widthFixture) passDay() {
 
 func (f *widthFixture) setRetention(s RetentionSettings) {
 	require.NoError(f.t, f.SetRetention(f.t.Context(), s))
+	require.NoError(f.t, f.ConfirmRetention(f.t.Context()))
 	require.NoError(f.t, f.Maintain(f.t.Context()))
 }
 

@@ -32,7 +32,7 @@ func (w *ruleWorld) scrapeHour(at time.Time) (ts []int64) {
 	return ts
 }
 
-func TestDownsamplingGracePeriod(t *testing.T) {
+func TestDownsamplingWaitsForConfirmation(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	for _, days := range []time.Duration{100, 50, 2} {
 		w.scrapeHour(w.clock.Now().Add(-days * oneDay))
@@ -52,7 +52,7 @@ func TestDownsamplingGracePeriod(t *testing.T) {
 	w.after(time.Minute)
 	withheld(60)
 	w.has(180, 180, 180)
-	w.after(10 * time.Minute)
+	w.confirm()
 	withheld(0)
 	w.has(128, 180, 180)
 
@@ -67,7 +67,7 @@ func TestDownsamplingGracePeriod(t *testing.T) {
 	w.set(downsampleRule("a|c", 0, 24*time.Hour))
 	withheld(120 + 180)
 	w.after(59 * time.Minute)
-	w.set() // reverted in time
+	w.set() // reverted
 	w.after(time.Hour)
 	w.after(time.Hour)
 	w.has(128, 180, 180)
@@ -88,7 +88,7 @@ func TestDownsamplingOverYears(t *testing.T) {
 	var written []int64
 	for round := range 40 {
 		w.clock.Advance(time.Duration(10+r.IntN(35)) * oneDay)
-		for range 14 { // until the clock is trusted and any grace period is over
+		for range 14 { // until the clock is trusted
 			w.after(2*time.Hour - time.Minute)
 		}
 		now := w.clock.Now()

@@ -184,14 +184,19 @@ func ExampleDB_Delete() {
 	// Output: [cellar] <nil>
 }
 
-// A retention that is much shorter than the age of the stored data takes effect after a grace period.
+// A retention that deletes a large share of the samples waits for a confirmation.
 func ExampleDB_SetRetention() {
 	db, remove := openExample()
 	defer remove()
 
 	check(db.SetRetention(context.Background(), engine.RetentionSettings{Retention: 24 * time.Hour}))
-	fmt.Println(db.Stats().Withheld.Samples, "samples will be deleted")
-	// Output: 2 samples will be deleted
+	fmt.Println(db.Stats().Withheld.Samples, "samples would be deleted")
+
+	check(db.ConfirmRetention(context.Background()))
+	fmt.Println(db.Retention().Retention)
+	// Output:
+	// 2 samples would be deleted
+	// 24h0m0s
 }
 
 func ExampleDB_Backup() {

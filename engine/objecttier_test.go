@@ -243,8 +243,8 @@ func TestStartupWithNewRulesDoesNotWait(t *testing.T) {
 		if s.open(); time.Since(start) > 0 {
 			t.Errorf("startup waited for the store for %s of virtual time", time.Since(start))
 		}
-		if s.wait(time.Second); s.store.Requests(objstoretest.Get) == gets || s.Stats().Withheld == nil {
-			t.Errorf("the samples are not being counted; withheld: %+v", s.Stats().Withheld)
+		if s.wait(time.Second); s.store.Requests(objstoretest.Get) == gets {
+			t.Error("the samples are not being counted")
 		}
 	})
 }
@@ -373,6 +373,7 @@ func TestRetentionBytesCountsTieredBlocks(t *testing.T) {
 		}
 		s.more = func(o *Options) { o.RetentionBytes = total * 76 / 100 }
 		s.restart()
+		s.must(s.ConfirmRetention(t.Context()))
 		s.wait(3 * time.Minute)
 		for k := range s.want {
 			s.want[k] = tierSamples * 3 / 4 // the cutoff is in the middle of the first object
@@ -381,7 +382,8 @@ func TestRetentionBytesCountsTieredBlocks(t *testing.T) {
 
 		s.more = func(o *Options) { o.RetentionBytes = newer + (total-newer)/50 }
 		s.restart()
-		s.wait(time.Hour + 3*time.Minute) // including the grace period
+		s.must(s.ConfirmRetention(t.Context()))
+		s.wait(3 * time.Minute)
 		for k := range s.want {
 			s.want[k] = tierSamples / 2
 		}

@@ -41,8 +41,8 @@ type Options struct {
 	// samples older than WarmAfter are deduplicated on disk, as described in package pair. Default:
 	// none.
 	PairLabel string
-	// Retention is how long samples are kept. Negative: forever. A retention much shorter than the age of
-	// the stored data takes effect after one hour; see Stats.Withheld.
+	// Retention is how long samples are kept. Negative: forever. A change of the retention
+	// settings that deletes more than a tenth of the samples waits for DB.ConfirmRetention; see Stats.Withheld.
 	//
 	// The store records Retention, RetentionRules and RetentionBytes. A zero field keeps the recorded value,
 	// which in a new store is 395 days, no rules and no size limit. In a cluster, a change that may delete
@@ -53,7 +53,7 @@ type Options struct {
 	// for versions without them.
 	RetentionRules []model.RetentionRule
 	// Passive is for tools that open a server's directory without its settings. The engine then leaves
-	// the retention cutoff, the retention rules and their grace period as they are, and starts no
+	// the retention cutoff and the retention rules as they are, and starts no
 	// deduplication.
 	Passive bool
 	// RetentionBytes bounds the blocks, including those in the object-store tier: samples more than a
@@ -87,7 +87,8 @@ type Options struct {
 	// FlushInterval is the maximum time that samples stay in the head, including earlier runs. Default: 2 hours.
 	FlushInterval time.Duration
 	// LongRunning declares that short runs are restarts or crashes. Open then never makes up for background work,
-	// and retention trusts a clock that has jumped only after 24 hours of running time. Replicate implies it.
+	// and retention trusts a clock that has jumped only after 24 hours of running time. If many samples are
+	// overdue by then, their deletion waits for DB.ConfirmRetention. Replicate implies it.
 	LongRunning bool
 	// HeadBytes is the approximate maximum size of the compressed samples in memory. Exceeding it
 	// triggers an early flush. Default: 48 MiB.

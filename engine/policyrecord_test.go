@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -18,18 +17,6 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// policyID returns the ID of the recorded policy.
-func policyID(db *DB) any { return retention.New(nil, db.Retention(), false).Report().Settings }
-
-// recordFinishedGracePeriod records that the grace period of the recorded policy has ended.
-func (db *DB) recordFinishedGracePeriod(ctx context.Context) error {
-	grace, err := json.Marshal(map[string]any{"policy": policyID(db), "since": start.Add(-2 * retention.GraceDuration).UnixMilli()})
-	if err != nil {
-		return err
-	}
-	return db.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: retention.GraceKey, Value: grace}}})
-}
-
 func (w *ruleWorld) restartWith(s RetentionSettings) {
 	w.t.Helper()
 	w.close()
@@ -37,11 +24,12 @@ func (w *ruleWorld) restartWith(s RetentionSettings) {
 	w.open()
 }
 
-// afterGracePeriod runs maintenance until any grace period has ended.
-func (w *ruleWorld) afterGracePeriod() {
+// confirm runs maintenance, and confirms any deletion that waits.
+func (w *ruleWorld) confirm() {
 	w.t.Helper()
 	w.after(time.Minute)
-	w.after(retention.GraceDuration)
+	w.must(w.ConfirmRetention(w.t.Context()))
+	w.after(time.Minute)
 }
 
 func (w *ruleWorld) warnings() string { return strings.Join(w.RetentionWarnings(), "\n") }
@@ -57,7 +45,7 @@ func TestAbsentSettingsKeepRecordedPolicy(t *testing.T) {
 				w.mem.SetFree(roomWanted / 2)
 			}
 			w.restartWith(RetentionSettings{})
-			w.afterGracePeriod()
+			w.confirm()
 			w.has(420, 410, 410)
 			for _, want := range []string{"recorded value, 410d,", "`retention-rules: []`", "recorded limit, 1GiB,"} {
 				require.Contains(t, w.warnings(), want)
@@ -67,23 +55,20 @@ func TestAbsentSettingsKeepRecordedPolicy(t *testing.T) {
 			require.True(t, full || w.write("a", 4*year) && w.write("b", 400*oneDay) && !w.write("b", 411*oneDay))
 
 			w.restartWith(RetentionSettings{Retention: 10 * oneDay, Rules: ruleList(), Bytes: -1})
-			if w.after(time.Minute); !full {
-				w.has(421, 411, 410)
-				w.after(retention.GraceDuration)
-			}
+			w.confirm()
 			w.has(10, 10, 10)
 			require.Empty(t, w.warnings())
 		})
 	}
 }
 
-func TestRemovingSettingCancelsGracePeriod(t *testing.T) {
+func TestRemovingSettingCancelsReduction(t *testing.T) {
 	w := newRuleWorld(t, 0)
 	w.fill(30)
 	w.restartWith(RetentionSettings{Retention: 6 * time.Minute})
 	w.after(50 * time.Minute)
 	w.restartWith(RetentionSettings{})
-	w.afterGracePeriod()
+	w.confirm()
 	w.has(30, 30, 30)
 	require.Nil(t, w.Stats().Withheld)
 }
@@ -110,7 +95,7 @@ func TestStoreWithoutRecord(t *testing.T) {
 			w.clock.Advance(100 * time.Minute)
 			w.restartWith(RetentionSettings{})
 			w.after(10 * oneDay)
-			w.afterGracePeriod()
+			w.confirm()
 			w.has(c.want...)
 			require.Equal(t, name == "default", w.warnings() == "", w.warnings())
 			require.Equal(t, name != "rule", w.DB.set.Level() == LevelFirst)
@@ -121,14 +106,14 @@ func TestStoreWithoutRecord(t *testing.T) {
 func TestBackupContainsPolicy(t *testing.T) {
 	w := newRuleWorld(t, 5*year, keepRule("a", -1))
 	w.fill(1)
-	want := policyID(w.DB)
+	want := fmt.Sprint(w.Retention())
 	_, err := w.Backup(t.Context(), "b", backupOptions("backups"))
 	w.must(err)
 	_, err = Restore(t.Context(), w.mem, "backups/b", "restored")
 	w.must(err)
 	w.dir = "restored"
 	w.restartWith(RetentionSettings{})
-	require.Equal(t, want, policyID(w.DB))
+	require.Equal(t, want, fmt.Sprint(w.Retention()))
 }
 
 //tier:long
@@ -165,7 +150,7 @@ func TestStaleLeaderDeletesNothing(t *testing.T) {
 	w.after(13 * time.Hour)
 	w.has(5, 10, 10)
 	w.replaceCommitter(local)
-	w.afterGracePeriod()
+	w.confirm()
 	w.has(4, 9, 9)
 }
 
@@ -178,7 +163,7 @@ func TestRetentionAndRulesChangeTogether(t *testing.T) {
 	w.must(err)
 	require.Equal(t, []int64{20, 0}, []int64{effects[0].Samples, effects[1].Samples})
 	w.must(w.SetRetention(t.Context(), next))
-	w.afterGracePeriod()
+	w.confirm()
 	w.has(60, 10, 30)
 }
 
@@ -192,18 +177,18 @@ func TestPreviewOfSizeLimit(t *testing.T) {
 	require.Len(t, warnings, 2) // retention is absent too
 	require.Positive(t, effects[0].Samples)
 	w.must(w.SetRetention(t.Context(), next))
-	w.afterGracePeriod()
+	w.confirm()
 	left := 60 - int(effects[0].Samples)/3
 	w.has(left, left, left)
 }
 
-// TestReaddedDownsamplingHasGracePeriod imports history while a rule is removed.
-func TestReaddedDownsamplingHasGracePeriod(t *testing.T) {
+// TestReaddedDownsamplingWaits imports history while a rule is removed.
+func TestReaddedDownsamplingWaits(t *testing.T) {
 	rule := downsampleRule("a", 0, 30*oneDay)
 	w := newRuleWorld(t, -1)
 	w.scrapeHour(start.Add(-100 * oneDay))
 	w.set(rule)
-	w.afterGracePeriod()
+	w.confirm()
 	w.has(8, 60, 60)
 	w.set()
 	w.scrapeHour(start.Add(-200 * oneDay))
@@ -212,7 +197,7 @@ func TestReaddedDownsamplingHasGracePeriod(t *testing.T) {
 	w.after(59 * time.Minute)
 	w.has(68, 120, 120)
 	require.EqualValues(t, 60, w.Stats().Withheld.Downsampled)
-	w.after(time.Minute)
+	w.confirm()
 	w.has(16, 120, 120)
 }
 
@@ -242,7 +227,7 @@ func TestDeletionsAreLoggedAndCounted(t *testing.T) {
 	w.after(time.Hour)
 	require.NotContains(t, log.String(), "deleting samples")
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 25 * oneDay, Rules: ruleList(keepRule("a", 10*oneDay), downsampleRule("b", -1, 10*oneDay))}))
-	w.afterGracePeriod()
+	w.confirm()
 	w.has(10, 30, 25)
 	check("retention", "samples=5", 5)
 	check("retention-rules", "samples=20", 20)
@@ -251,7 +236,7 @@ func TestDeletionsAreLoggedAndCounted(t *testing.T) {
 	w.write("a", -10*year)
 	w.flush()
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Bytes: 1}))
-	w.afterGracePeriod()
+	w.confirm()
 	w.after(time.Minute) // The previous run has advanced the cutoffs of the rules.
 	w.has(0, 0, 0)
 	check("retention-bytes", "samples=65", 65)
@@ -296,7 +281,7 @@ func TestFirstPolicyWhileNodeIsDown(t *testing.T) {
 		samples            int
 	}{{0, 390 * oneDay, retention.Default, 1}, {0, 1000 * oneDay, -1, 1}, {30 * oneDay, 1000 * oneDay, 30 * oneDay, 0}} {
 		w := newRuleWorld(t, c.set)
-		id := w.retention.Report().Settings
+		id := retention.New(nil, w.retention.Settings(), true).Report().Settings
 		peer := &withPeer{localLog: w.committer.(*localLog)}
 		w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: retention.PolicyKey, Delete: true}}}))
 		w.replaceCommitter(peer)
@@ -306,58 +291,46 @@ func TestFirstPolicyWhileNodeIsDown(t *testing.T) {
 		require.True(t, w.write("a", c.age))
 
 		peer.report = &RetentionReport{Settings: id, New: true}
-		w.afterGracePeriod()
+		w.confirm()
 		require.Equal(t, c.recorded, w.Retention().Retention)
 		require.NotContains(t, w.warnings(), "No retention policy")
 		w.has(c.samples, 0, 0)
 	}
 }
 
-// TestGracePeriodWhileNodeIsDown checks that a change stays announced, and that the recorded policy applies.
-func TestGracePeriodWhileNodeIsDown(t *testing.T) {
+// TestReductionWhileNodeIsDown checks that a change stays announced but cannot be confirmed, and that the recorded policy applies.
+func TestReductionWhileNodeIsDown(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
 	w.fill(30)
 	next := RetentionSettings{Retention: 10 * oneDay}
 	peer := &withPeer{w.committer.(*localLog), retention.New(nil, next, false).Report()}
 	w.replaceCommitter(peer)
 	w.must(w.SetRetention(t.Context(), next))
-	want := Withheld{Until: start.Add(retention.GraceDuration).Local(), Samples: 60}
-	require.Equal(t, &want, w.Stats().Withheld)
+	want := &Withheld{Samples: 60}
+	require.Equal(t, want, w.Stats().Withheld)
 
 	report := peer.report
-	peer.report, want.NodeDown = nil, true
+	peer.report = nil
 	for range 13 {
 		w.after(time.Hour)
-		require.Equal(t, &want, w.Stats().Withheld)
+		require.Equal(t, want, w.Stats().Withheld)
 	}
+	require.ErrorIs(t, w.ConfirmRetention(t.Context()), ErrRetentionNotAgreed)
 	w.has(29, 29, 29)
+
 	peer.report = report
-	w.after(time.Minute)
+	w.confirm()
 	w.has(9, 9, 9)
 	require.Nil(t, w.Stats().Withheld)
 }
 
-// TestOverdueExpiryWhileNodeIsDown has a recorded policy that needs a grace period while a change waits.
-func TestOverdueExpiryWhileNodeIsDown(t *testing.T) {
-	w := newRuleWorld(t, 30*oneDay)
-	w.fill(30)
-	next := RetentionSettings{Retention: 10 * oneDay}
-	peer := &withPeer{w.committer.(*localLog), retention.New(nil, next, false).Report()}
-	w.replaceCommitter(peer)
-	w.must(w.SetRetention(t.Context(), next))
-	peer.report = nil
-	w.after(5 * oneDay)
-	w.after(retention.GraceDuration)
-	w.has(25, 25, 25)
-}
-
-func TestGracePeriodCountsSizeLimit(t *testing.T) {
+func TestWithheldCountsSizeLimit(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	w.fill(60)
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 50 * oneDay, Bytes: 1}))
-	require.Equal(t, &Withheld{Until: start.Add(retention.GraceDuration).Local(), Samples: 180, OverLimit: true}, w.Stats().Withheld)
+	require.Equal(t, &Withheld{Samples: 180, OverLimit: true}, w.Stats().Withheld)
 	w.has(60, 60, 60)
-	w.after(retention.GraceDuration)
+	w.confirm()
 	w.has(0, 0, 0)
 }
 
@@ -370,8 +343,7 @@ func TestLongerRetentionAcceptsOlderWrites(t *testing.T) {
 			w.fill(60)
 			w.write("c", 41*oneDay)
 			w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 40 * oneDay}))
-			w.clock.Advance(retention.GraceDuration)
-			w.must(w.proposeUpkeep(t.Context())) // without a compaction
+			w.must(w.ConfirmRetention(t.Context())) // without a compaction
 			require.False(t, w.write("a", 50*oneDay))
 			require.EqualValues(t, LevelFirst, w.DB.set.Level())
 			if restart {
@@ -402,7 +374,7 @@ func TestCutoffStaysWithoutLongerRetention(t *testing.T) {
 	w.after(time.Minute)
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: oneDay}))
 	w.after(time.Minute)
-	require.False(t, w.write("a", 101*oneDay), "in a grace period")
+	require.False(t, w.write("a", 101*oneDay), "while a reduction waits")
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 200 * oneDay, Bytes: w.retention.RetainedBytes()}))
 	w.after(time.Minute)
 	require.False(t, w.write("a", 101*oneDay), "at the size limit")
@@ -417,7 +389,7 @@ func TestDownsamplingOfNoSeriesIsNotLogged(t *testing.T) {
 	w.fill(30)
 	w.write("x", 0)
 	w.set(downsampleRule("x", -1, 10*oneDay))
-	w.afterGracePeriod()
+	w.confirm()
 	require.NotEmpty(t, w.shards()[0].DownsamplingRules())
 	require.NotContains(t, log.String(), "deleting samples")
 	totals := w.retention.Totals()
@@ -431,7 +403,7 @@ func TestExpiryInTierIsLogged(t *testing.T) {
 	x.restart()
 	expire := func(s RetentionSettings) {
 		x.must(x.db.SetRetention(t.Context(), s))
-		x.clock.Advance(retention.GraceDuration)
+		x.must(x.db.ConfirmRetention(t.Context()))
 		x.must(x.db.Maintain(t.Context()))
 	}
 	expire(RetentionSettings{Rules: ruleList(keepRule("none", oneDay))})
@@ -484,7 +456,7 @@ func (r *replaying) RetentionReports(_ context.Context, shards bool) (map[string
 	return map[string]*RetentionReport{"n2": r.w.retention.Report()}, nil
 }
 
-func TestGracePeriodCountsReplayedSamples(t *testing.T) {
+func TestWithheldCountsReplayedSamples(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
 	require.True(t, w.write("a", 20*oneDay))
 	r := newReplaying(w)
@@ -496,7 +468,7 @@ func TestGracePeriodCountsReplayedSamples(t *testing.T) {
 	require.EqualValues(t, 2, w.Stats().Withheld.Samples)
 }
 
-func TestGracePeriodCountsNewReplicas(t *testing.T) {
+func TestWithheldCountsNewReplicas(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
 	r := newReplaying(w)
 	r.replay()
@@ -522,7 +494,7 @@ func TestShorterRetentionWaitsForReplay(t *testing.T) {
 	w.after(time.Minute)
 	require.Empty(t, w.warnings())
 	w.has(0, 1, 0)
-	w.afterGracePeriod()
+	w.confirm()
 	w.has(0, 0, 0)
 }
 

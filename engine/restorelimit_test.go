@@ -7,29 +7,28 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // TestRestoredCopyKeepsHistory starts a restored copy with a sequence of size limits, of which all but generous are
-// exceeded. Only a lowered limit deletes samples, and only after its grace period.
+// exceeded. Only a confirmation deletes samples.
 func TestRestoredCopyKeepsHistory(t *testing.T) {
 	const unset, none, smaller, original, larger, generous = 0, -1, 70, 72, 75, 1 << 30
 	for name, c := range map[string]struct {
 		recorded int64 // in the backup
 		starts   []int64
-		deletes  bool
+		warns    bool // of the suspension, which ends if the blocks fit
 	}{
-		"no settings":               {original, []int64{unset}, false},
-		"smaller from the start":    {original, []int64{smaller}, false},
-		"raised and reverted":       {original, []int64{original, larger, original}, false},
-		"larger first":              {original, []int64{larger, original}, false},
-		"inspected without a limit": {original, []int64{none, original}, false},
-		"backup without a limit":    {none, []int64{unset, original}, false},
-		"lowering canceled":         {original, []int64{original, smaller, original}, false},
+		"no settings":               {original, []int64{unset}, true},
+		"smaller from the start":    {original, []int64{smaller}, true},
+		"raised and reverted":       {original, []int64{original, larger, original}, true},
+		"larger first":              {original, []int64{larger, original}, true},
+		"inspected without a limit": {original, []int64{none, original}, true},
+		"backup without a limit":    {none, []int64{unset, original}, true},
+		"lowering canceled":         {original, []int64{original, smaller, original}, true},
 		"lowered":                   {original, []int64{original, smaller}, true},
-		"generous first":            {original, []int64{generous, original}, true},
+		"generous first":            {original, []int64{generous, original}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys, now := vfs.NewMem(), clock.NewManual(start)
@@ -60,17 +59,18 @@ func TestRestoredCopyKeepsHistory(t *testing.T) {
 			for _, limit := range c.starts {
 				require.NoError(t, db.Close())
 				db = open("/copy", limit)
-				require.Equal(t, 50, samplesAfter(db, retention.GraceDuration-time.Minute), "limit %d", limit)
+				require.Equal(t, 50, samplesAfter(db, time.Hour), "limit %d", limit)
 			}
 			defer db.Close()
-			if c.deletes {
-				_, _, deleting := db.RetentionWarningsByKind()
-				require.Contains(t, fmt.Sprint(deleting), "will delete the oldest samples at")
-				require.Zero(t, samplesAfter(db, time.Minute))
-			} else {
-				require.Equal(t, 50, samplesAfter(db, retention.GraceDuration+time.Minute))
+			require.Equal(t, 50, samplesAfter(db, 2*time.Hour))
+			if c.warns {
 				require.Contains(t, fmt.Sprint(db.RetentionWarnings()), "is suspended")
+			} else {
+				require.NotNil(t, db.Stats().Withheld)
 			}
+
+			require.NoError(t, db.ConfirmRetention(t.Context()))
+			require.Zero(t, samplesAfter(db, time.Minute))
 		})
 	}
 }

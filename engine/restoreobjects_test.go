@@ -238,7 +238,7 @@ func contentsOf(db *DB) (contents, error) {
 		}
 	}
 	for _, r := range db.Records("") {
-		isOwn := r.Key == retention.PolicyKey || r.Key == retention.SuspendedKey || r.Key == restoredKey
+		isOwn := r.Key == retention.PolicyKey || r.Key == retention.SuspendedKey || r.Key == retention.RestoredKey || r.Key == restoredKey
 		if !isOwn && (db.replicator == nil || recordtable.IsBackedUp(r.Key)) {
 			got.records[r.Key] = string(r.Value)
 		}
@@ -518,14 +518,13 @@ func TestRestoredStoreIsIndependent(t *testing.T) {
 	}
 }
 
-// TestRestoreStartsNewGracePeriod restores backups that contain a finished grace period, long after their
-// samples have expired.
-func TestRestoreStartsNewGracePeriod(t *testing.T) {
+// TestRestoredOverdueSamplesWait restores backups long after their samples have expired.
+func TestRestoredOverdueSamplesWait(t *testing.T) {
 	h := newHistory(t, 7, ObjectOptions{BackupKeep: 24 * time.Hour})
 	h.must(h.db.Close())
 	h.opts.Retention = 10 * 24 * time.Hour
 	h.open()
-	h.must(h.db.recordFinishedGracePeriod(t.Context()))
+	h.must(h.db.ConfirmRetention(t.Context()))
 	h.sync()
 	_, err := h.db.Backup(t.Context(), "b", &BackupOptions{Dir: "backups"})
 	h.must(err)
@@ -541,6 +540,11 @@ func TestRestoreStartsNewGracePeriod(t *testing.T) {
 		h.must(db.Maintain(t.Context()))
 		if st := db.Stats(); st.Withheld == nil || st.Withheld.Samples == 0 || st.Cut > start.UnixMilli() {
 			t.Errorf("%s: the cutoff is %d, and %+v is withheld", dir, st.Cut, st.Withheld)
+		}
+
+		h.must(db.ConfirmRetention(t.Context()))
+		if st := db.Stats(); st.Withheld != nil || st.Cut <= start.UnixMilli() {
+			t.Errorf("%s: after the confirmation, the cutoff is %d, and %+v is withheld", dir, st.Cut, st.Withheld)
 		}
 		h.must(db.Close())
 	}

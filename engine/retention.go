@@ -24,26 +24,25 @@ type RetentionSettings = retention.Settings
 // RetentionReport is what the other members of a cluster need to know about a node's retention settings. It is
 // exchanged as JSON. The zero value represents a node that has set nothing. It has these fields:
 //
-//   - Settings (opaque) identifies the node's settings.
-//   - Harmless (opaque) identifies an agreed policy that needs no grace period for the node's samples.
+//   - Settings (opaque) identifies the node's settings, or Proposed (opaque) does while they may require a confirmation.
+//   - Harmless (opaque) identifies an agreed policy that needs no confirmation for the node's samples.
+//   - Share (float64) is the fraction of the node's samples that this policy removes.
+//   - Overdue (bool) reports that the node withholds the deletion of overdue samples.
 //   - New (bool) reports that the node started empty, and knows of no member that did not.
 //   - Unmatched ([]int) is deprecated, and only older versions set it. See RetentionEffect.Matched.
 //   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
 //   - Bytes (int64) is the size of the blocks that counted against the size limit at the node's last maintenance run.
 //   - DiskLimit (int64) is the size limit that follows from Options.RetentionDiskPercent, or 0.
 //   - Starts (opaque) has the oldest sample and the cutoff of each replica at that run.
-//   - Confirms (bool) reports that the node's release honors DB.ConfirmRetention.
 //
 // Cluster only.
 type RetentionReport = retention.Report
 
-// Withheld describes a change of the retention or of the retention rules that would delete much data,
-// and is waiting for the end of its grace period. It has these fields:
+// Withheld describes a large deletion that waits for DB.ConfirmRetention. It has these fields:
 //
-//   - Until (time.Time) is when it takes effect, or zero if the next maintenance run will decide.
-//   - Samples (int64) counts the samples on this node that it will delete or downsample, and Downsampled (int64) the latter.
-//   - OverLimit (bool) reports that Samples includes the oldest ones because a node exceeds retention-bytes.
-//   - NodeDown (bool) reports that the change also waits for a node that is down, even after Until.
+//   - Samples (int64) counts the samples on this node that it would delete or downsample, and Downsampled (int64) the latter.
+//   - OverLimit (bool) reports that Samples includes the oldest ones because a node exceeds a lower retention-bytes.
+//   - Overdue (bool) reports that the settings are unchanged, and that no samples expire by age meanwhile.
 //   - Incomplete (bool) reports that the count has failed, so that Samples and Downsampled may be too low.
 type Withheld = retention.Withheld
 
@@ -58,18 +57,20 @@ type Withheld = retention.Withheld
 //   - Downsampled (int64) counts the remaining float samples that are due for downsampling.
 type RetentionEffect = retention.Effect
 
-// RetentionReduction describes a change of the retention policy that an admin can confirm. It has these fields:
+// RetentionReduction describes the deletion that a confirmation causes. It has these fields:
 //
-//   - ID (string) identifies the change. It is empty if there is nothing to confirm.
-//   - From (string) summarizes the policy before the change, and To (string) the one after it.
-//   - ValidUntil (time.Time) is the time by which the grace period must begin, or zero unless the change was confirmed.
-//   - OlderNodes ([]string) are the members whose release ignores confirmations.
+//   - ID (string) identifies it. It is empty if there is nothing to confirm.
+//   - From (string) summarizes the policy before the confirmation, and To (string) the one after it.
+//   - Applied (bool) reports that the reduction has been confirmed.
 //
 // Server only.
 type RetentionReduction = retention.Reduction
 
 // ErrBadRule is returned by PreviewRetention for an invalid retention rule.
 var ErrBadRule = errors.New("invalid retention rule")
+
+// ErrRetentionNotAgreed means that a reduction cannot be confirmed, because a member is down or has other settings.
+var ErrRetentionNotAgreed = retention.ErrNotAgreed
 
 // RetentionPeers is an optional interface of a Committer. Without it, the node is the only member.
 //
@@ -97,8 +98,8 @@ func (r *Replicas) RetentionBytes() int64 {
 	return cmp.Or(r.db.retention.Policy().MaxBytes(), max(r.db.retention.Settings().Bytes, 0))
 }
 
-// SuspendSizeLimit keeps the size limit from deleting samples until every member is within it, or all members
-// lower it and a grace period has passed. Only a Committer that has not started yet, and that is the only member,
+// SuspendSizeLimit keeps the size limit from deleting samples until every member is within it, or until
+// DB.ConfirmRetention. Only a Committer that has not started yet, and that is the only member,
 // may call it.
 func (r *Replicas) SuspendSizeLimit() error {
 	_, err := r.ChangeRecords(0, []model.RecordChange{{Changes: []model.Change{retention.Suspension()}}})
@@ -121,13 +122,13 @@ func (db *DB) HasHadRetentionRules() bool {
 // effect. Each warning says what to do. The caller must not modify them.
 func (db *DB) RetentionWarnings() []string { return db.retention.Warnings().All() }
 
-// RetentionWarningsByKind divides RetentionWarnings into those about settings that are absent, that are not in effect,
-// and that will delete samples after a grace period. The caller must not modify them.
+// RetentionWarningsByKind divides RetentionWarnings into those about settings that are absent, and that are not in
+// effect. The caller must not modify them.
 //
 // Server only.
-func (db *DB) RetentionWarningsByKind() (unset, blocked, deleting []string) {
+func (db *DB) RetentionWarningsByKind() (unset, blocked []string) {
 	w := db.retention.Warnings()
-	return w.Unset, w.Blocked, w.Deleting
+	return w.Unset, w.Blocked
 }
 
 // IncompletePeriod returns the time range, in milliseconds and inclusive, that retention has deleted from some shards
@@ -152,8 +153,7 @@ func (db *DB) CheckRetentionRules(rules []model.RetentionRule) error {
 // invalid, it returns an error and changes nothing. The caller must not modify the matchers afterwards.
 //
 // The change is applied before it returns, to the shards that this node leads, unless it must wait for
-// the grace period (see Stats.Withheld) or for other nodes (see RetentionWarnings). Background maintenance
-// applies it later in that case.
+// ConfirmRetention (see Stats.Withheld) or for other nodes (see RetentionWarnings).
 func (db *DB) SetRetention(ctx context.Context, s RetentionSettings) error {
 	return db.changeSettings(ctx, s.Rules, func(old *RetentionSettings) { old.Retention, old.Bytes = s.Retention, s.Bytes })
 }
@@ -214,29 +214,36 @@ func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s Re
 	return db.retention.Preview(ctx, r, s, sampleBytes)
 }
 
-// ConfirmRetention describes the change that follows if every member sets s. If id is not empty, it also records that
-// the change is intended, or fails with model.ErrConflict if the change has another ID. A confirmation affects only
-// RetentionConfirmed: it changes no setting, and does not shorten the grace period.
+// ConfirmRetention applies retention settings that wait because they delete or downsample more than a tenth of the
+// samples; see Stats.Withheld. After a restore, it also deletes the overdue samples, and those above the size limit.
+// It does nothing if nothing waits, and works on a full disk. The deletion is permanent.
+func (db *DB) ConfirmRetention(ctx context.Context) error {
+	waiting, err := db.ConfirmReduction(ctx, "")
+	if err != nil || waiting.ID == "" {
+		return err
+	}
+
+	_, err = db.ConfirmReduction(ctx, waiting.ID)
+	return err
+}
+
+// ConfirmReduction describes what ConfirmRetention would apply. If id is not empty, it also applies that, or fails with
+// model.ErrConflict if it has another ID. The shards that other nodes lead follow at their next maintenance run.
 //
 // Server only.
-func (db *DB) ConfirmRetention(ctx context.Context, s RetentionSettings, id string) (_ *RetentionReduction, err error) {
+func (db *DB) ConfirmReduction(ctx context.Context, id string) (_ *RetentionReduction, err error) {
 	ctx, end, err := db.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end(&err)
 
-	if err := db.CheckRetentionRules(s.Rules); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrBadRule, err)
+	reduction, err := db.retention.ConfirmReduction(ctx, id)
+	if err == nil && reduction.Applied {
+		db.tryUpkeep(ctx)
 	}
-	return db.retention.ConfirmReduction(ctx, s, id)
+	return reduction, err
 }
-
-// RetentionConfirmed reports whether ConfirmRetention covers every grace period that Stats.Withheld and
-// RetentionWarningsByKind report.
-//
-// Server only.
-func (db *DB) RetentionConfirmed() bool { return db.retention.Confirmed() }
 
 // KeepLateSamples raises the feature level to LevelSummaries. Below it, a downsampling removes the
 // warning about late samples that have replaced all estimates of a half hour. It fails during a LevelHold,
@@ -257,6 +264,7 @@ func (db *DB) initRetention() {
 		Jobs:                     db.opts.Jobs,
 		Shards:                   db.set,
 		Records:                  db.meta,
+		Attended:                 db.opts.LongRunning || db.opts.Replicate != nil,
 		Holds:                    db.caps.holds,
 		LocalReader:              func(i int) model.Reader { return &part{db: db, shards: db.shards()[i : i+1]} },
 		ChangeUrgently:           db.changeRecordsUrgently,

@@ -122,7 +122,7 @@ func TestCutAheadOfClock(t *testing.T) {
 	}
 }
 
-func TestLargeReductionOfRetentionBytesHasGracePeriod(t *testing.T) {
+func TestLargeReductionOfRetentionBytesWaits(t *testing.T) {
 	w := newRetentionWorld(t, Options{RetentionBytes: 500 << 30})
 	w.hours(8)
 	setLimit := func(bytes int64) {
@@ -138,12 +138,12 @@ func TestLargeReductionOfRetentionBytesHasGracePeriod(t *testing.T) {
 	w.has(w.want...)
 
 	setLimit(5)
-	w.clock.Advance(59 * time.Minute)
+	w.clock.Advance(2 * time.Hour)
 	w.maintain()
 	w.has(w.want...)
-	w.clock.Advance(2 * time.Minute)
+	must(t, w.ConfirmRetention(t.Context()))
 	w.maintain()
 	if left := w.read(labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")); len(left) > 0 {
-		t.Errorf("samples are left after the grace period: %v", left)
+		t.Errorf("samples are left after the confirmation: %v", left)
 	}
 }

@@ -1,34 +1,15 @@
 package engine
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
-
-// confirm confirms the change to some settings, as the command does.
-func (w *ruleWorld) confirm(s RetentionSettings) {
-	w.t.Helper()
-	seen, err := w.ConfirmRetention(w.t.Context(), s, "")
-	require.NoError(w.t, err)
-	require.NotEmpty(w.t, seen.ID)
-
-	_, err = w.ConfirmRetention(w.t.Context(), s, seen.ID)
-	require.NoError(w.t, err)
-}
-
-// reduce applies settings that have a grace period, and reports whether it is confirmed.
-func (w *ruleWorld) reduce(s RetentionSettings) bool {
-	w.t.Helper()
-	w.restartWith(s)
-	w.after(time.Minute)
-	require.NotNil(w.t, w.Stats().Withheld)
-	return w.RetentionConfirmed()
-}
 
 func keepDays(days time.Duration) RetentionSettings {
 	return RetentionSettings{Retention: days * oneDay}
@@ -37,104 +18,169 @@ func keepDays(days time.Duration) RetentionSettings {
 func newWorldOf50Days(t *testing.T) *ruleWorld {
 	w := newRuleWorld(t, 100*oneDay)
 	w.fill(50)
-	w.must(w.Flush(t.Context()))
 	return w
 }
 
-func TestConfirmationKeepsGracePeriod(t *testing.T) {
-	w := newWorldOf50Days(t)
-	w.confirm(keepDays(10))
-	w.afterGracePeriod()
-	w.has(50, 50, 50)
-
-	require.True(t, w.reduce(keepDays(10)))
-	w.confirm(keepDays(5))
-	require.True(t, w.reduce(keepDays(10)), "a running period must stay confirmed after a restart and another confirmation")
-	w.has(50, 50, 50)
-
-	w.after(retention.GraceDuration)
-	w.has(10, 10, 10)
+// reload changes the settings, and reports whether they wait for a confirmation.
+func (w *ruleWorld) reload(s RetentionSettings) (waits bool) {
+	w.t.Helper()
+	w.must(w.SetRetention(w.t.Context(), s))
+	return w.Stats().Withheld != nil
 }
 
-func TestConfirmationAppliesOnlyToItsChange(t *testing.T) {
-	withRule := RetentionSettings{Retention: 10 * oneDay, Rules: ruleList(keepRule("a", oneDay))}
-	withLimit := func(bytes int64) RetentionSettings { return RetentionSettings{Retention: 10 * oneDay, Bytes: bytes} }
-	for name, c := range map[string]struct {
-		confirmed, applied RetentionSettings
-		want               bool
-	}{
-		"shorter retention": {keepDays(10), keepDays(9), false},
-		"longer retention":  {keepDays(10), keepDays(11), false},
-		"added rule":        {keepDays(10), withRule, false},
-		"same rule":         {withRule, withRule, true},
-		"added limit":       {keepDays(10), withLimit(100), false},
-		"smaller limit":     {withLimit(100), withLimit(99), false},
-		"larger limit":      {withLimit(100), withLimit(101), true},
-	} {
-		t.Run(name, func(t *testing.T) {
+func TestLargeReductionWaitsForConfirmation(t *testing.T) {
+	typo := RetentionSettings{Retention: 6 * time.Minute}
+	for _, full := range []bool{false, true} {
+		t.Run(fmt.Sprint("full=", full), func(t *testing.T) {
 			w := newWorldOf50Days(t)
-			w.confirm(c.confirmed)
-			require.Equal(t, c.want, w.reduce(c.applied))
+			if full {
+				w.opts.MinFreeBytes = roomWanted
+				w.mem.SetFree(roomWanted / 2)
+			}
+			for range 3 {
+				w.restartWith(typo)
+				w.after(10 * oneDay)
+				require.Equal(t, &Withheld{Samples: 150}, w.Stats().Withheld)
+				require.Equal(t, full, w.Stats().ReadOnly)
+				w.has(50, 50, 50)
+			}
+
+			w.must(w.ConfirmRetention(t.Context()))
+			w.has(0, 0, 0)
+			require.Nil(t, w.Stats().Withheld)
 		})
 	}
 }
 
-func TestConfirmationAppliesOnce(t *testing.T) {
-	w := newWorldOf50Days(t)
-	require.False(t, w.reduce(keepDays(10)))
-	w.confirm(keepDays(10))
-	require.True(t, w.RetentionConfirmed())
+func TestPolicyInEffectAppliesWhileReductionWaits(t *testing.T) {
+	w := newRuleWorld(t, 50*oneDay)
+	w.fill(50)
+	require.True(t, w.reload(keepDays(10)))
+	require.True(t, w.write("a", 49*oneDay))
+	require.False(t, w.write("a", 50*oneDay+time.Minute))
 
-	w.restartWith(keepDays(100))
-	w.after(time.Minute)
-	require.False(t, w.reduce(keepDays(10)))
+	w.after(13 * time.Hour)
+	w.has(50, 49, 49)
 }
 
-func TestConfirmationExpires(t *testing.T) {
+func TestSmallReductionNeedsNoConfirmation(t *testing.T) {
 	w := newWorldOf50Days(t)
-	w.confirm(keepDays(10))
-	for range 25 {
-		w.after(time.Hour)
+	require.False(t, w.reload(keepDays(60)), "it deletes nothing")
+	require.False(t, w.reload(keepDays(46)))
+	w.has(46, 46, 46)
+}
+
+func TestChainOfSmallReductionsWaits(t *testing.T) {
+	w := newWorldOf50Days(t)
+	require.False(t, w.reload(keepDays(48)))
+	require.False(t, w.reload(keepDays(46)))
+	w.restartWith(keepDays(44))
+	require.NotNil(t, w.Stats().Withheld)
+	w.has(46, 46, 46)
+
+	w.confirm()
+	require.False(t, w.reload(keepDays(42)), "a confirmation starts a new chain")
+	w.has(42, 42, 42)
+}
+
+func TestShareIsComputedPerRule(t *testing.T) {
+	withRule := func(keep time.Duration) RetentionSettings {
+		return RetentionSettings{Retention: 100 * oneDay, Rules: ruleList(keepRule("rare", keep))}
 	}
-	require.False(t, w.reduce(keepDays(10)))
+	w := newWorldOf50Days(t)
+	require.True(t, w.write("rare", 40*oneDay))
+	require.True(t, w.reload(withRule(oneDay)), "a new rule")
+
+	require.False(t, w.reload(withRule(5*year)))
+	require.True(t, w.write("rare", year))
+	require.True(t, w.reload(RetentionSettings{Retention: 100 * oneDay, Rules: ruleList()}), "a removed rule")
+	require.Equal(t, &Withheld{Samples: 1}, w.Stats().Withheld)
 }
 
-func TestConfirmationRequiresIDOfChange(t *testing.T) {
+func TestReductionOfYoungStoreWaits(t *testing.T) {
+	w := newRuleWorld(t, 0)
+	require.True(t, w.write("a", 20*time.Minute))
+	require.True(t, w.reload(RetentionSettings{Retention: 6 * time.Minute}))
+}
+
+func TestConfirmationAppliesOnlyToTheChangeThatWasShown(t *testing.T) {
 	w := newWorldOf50Days(t)
-	for _, s := range []RetentionSettings{{}, keepDays(100), keepDays(200)} {
-		seen, err := w.ConfirmRetention(t.Context(), s, "")
-		require.NoError(t, err)
-		require.Empty(t, seen.ID, "%v is no reduction", s)
+	seen, err := w.ConfirmReduction(t.Context(), "")
+	require.NoError(t, err)
+	require.Empty(t, seen.ID)
+
+	require.True(t, w.reload(keepDays(10)))
+	seen, err = w.ConfirmReduction(t.Context(), "")
+	require.NoError(t, err)
+	for _, other := range []RetentionSettings{keepDays(5), keepDays(100)} {
+		w.reload(other)
+		_, err = w.ConfirmReduction(t.Context(), seen.ID)
+		require.ErrorIs(t, err, model.ErrConflict)
+		w.has(50, 50, 50)
 	}
 
-	seen, err := w.ConfirmRetention(t.Context(), keepDays(10), "")
-	require.NoError(t, err)
-	_, err = w.ConfirmRetention(t.Context(), keepDays(5), seen.ID)
-	require.ErrorIs(t, err, model.ErrConflict)
-	require.False(t, w.reduce(keepDays(10)))
+	require.True(t, w.reload(keepDays(10)))
+	w.confirm()
+	require.False(t, w.reload(keepDays(100)))
+	w.fill(50)
+	require.True(t, w.reload(keepDays(10)), "the same reduction again")
 }
 
-func TestConfirmationAfterRestore(t *testing.T) {
+// Release 0.8.0 records a policy without a confirmation if every report has its settings.
+func TestWaitingReductionIsHiddenFromOlderNodes(t *testing.T) {
 	w := newWorldOf50Days(t)
-	w.confirm(keepDays(10))
-	_, err := w.Backup(t.Context(), "b", &BackupOptions{Dir: "/backups"})
-	require.NoError(t, err)
-	_, err = Restore(t.Context(), w.mem, "/backups/b", "/copy")
-	require.NoError(t, err)
+	require.True(t, w.reload(keepDays(10)))
+	require.Zero(t, w.retention.Report().Settings)
 
-	w.dir = "/copy"
-	require.False(t, w.reduce(keepDays(10)), "the restore may be meant to undo the reduction")
+	w.confirm()
+	require.Equal(t, 10*oneDay, w.retention.Report().Settings.Retention)
+}
 
-	// The restore has suspended the size limit, so a lower one has its own grace period.
-	limited := func(bytes int64) RetentionSettings { return RetentionSettings{Retention: 100 * oneDay, Bytes: bytes} }
-	w.restartWith(limited(72))
-	w.after(time.Minute)
-	w.restartWith(limited(70))
-	w.after(time.Minute)
-	_, _, deleting := w.RetentionWarningsByKind()
-	require.Len(t, deleting, 1)
-	require.False(t, w.RetentionConfirmed())
+func TestOverdueSamplesAfterDowntime(t *testing.T) {
+	for name, c := range map[string]struct {
+		server   bool
+		downDays int
+		waits    bool
+	}{
+		"server, short downtime": {server: true, downDays: 7},
+		"server, long downtime":  {server: true, downDays: 30, waits: true},
+		"program":                {downDays: 30},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newRuleWorld(t, 50*oneDay)
+			w.fill(50)
+			w.after(time.Minute)
+			w.close()
+			w.clock.Advance(time.Duration(c.downDays-1) * oneDay)
+			w.opts.LongRunning = c.server
+			w.open()
+			w.after(time.Minute)
+			w.after(oneDay) // until the clock is trusted
 
-	w.confirm(limited(70))
-	require.True(t, w.RetentionConfirmed())
+			require.Equal(t, c.waits, w.Stats().Withheld != nil)
+			if c.waits {
+				w.after(2 * time.Hour)
+				w.has(50, 50, 50)
+				w.confirm()
+			}
+			left := 50 - c.downDays
+			w.has(left, left, left)
+		})
+	}
+}
+
+func TestWithheldRecountsAfterLackOfMemory(t *testing.T) {
+	reads := budget.New(budget.Options{Bytes: 64 << 20})
+	w := newRetentionWorld(t, Options{Budget: reads})
+	w.hours(30)
+	w.append(pods("old", 0, 2000, w.clock.Now().Add(-20*time.Hour)))
+	reads.SetCapacity(1, 1)
+	require.NoError(t, w.SetRetention(t.Context(), RetentionSettings{Retention: 6 * time.Minute}))
+	require.True(t, w.Stats().Withheld.Incomplete)
+
+	reads.SetCapacity(64<<20, 64<<20)
+	w.clock.Advance(10 * time.Minute)
+	w.maintain()
+	require.False(t, w.Stats().Withheld.Incomplete)
+	require.EqualValues(t, 2030, w.Stats().Withheld.Samples)
 }

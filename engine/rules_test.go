@@ -15,7 +15,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
-	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -118,11 +117,11 @@ func (w *ruleWorld) has(want ...int) {
 	}
 }
 
-// TestRuleGracePeriod makes every kind of change that deletes stored data. Each must wait for an hour,
-// also across a restart, and must start a new hour after it has been reverted.
+// TestRuleChangesWait makes every kind of change that deletes stored data. Each must wait for a confirmation, also
+// across a restart.
 //
 //tier:long
-func TestRuleGracePeriod(t *testing.T) {
+func TestRuleChangesWait(t *testing.T) {
 	a, ab := keepRule("a", -1), keepRule("a|b", 40*oneDay)
 	for name, c := range map[string]struct {
 		rules []model.RetentionRule
@@ -157,7 +156,7 @@ func TestRuleGracePeriod(t *testing.T) {
 				if st := w.Stats(); st.Withheld == nil || st.Withheld.Samples != lost || !st.RulesPending {
 					t.Fatalf("withheld %+v, want %d samples; pending %t", st.Withheld, lost, st.RulesPending)
 				}
-				w.after(10 * time.Minute)
+				w.confirm()
 				w.has(c.want...)
 				if st := w.Stats(); st.Withheld != nil || st.RulesPending {
 					t.Errorf("withheld %+v, pending %t", st.Withheld, st.RulesPending)
@@ -174,14 +173,13 @@ func TestRuleGracePeriod(t *testing.T) {
 	}
 }
 
-// TestEarlierGracePeriodDoesNotCount removes the rules after the same retention had a grace period.
-func TestEarlierGracePeriodDoesNotCount(t *testing.T) {
+// TestEarlierConfirmationDoesNotCount removes the rules after the same retention was confirmed.
+func TestEarlierConfirmationDoesNotCount(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	w.fill(30)
 	w.opts.Retention = 10 * oneDay
 	w.restart()
-	w.after(time.Minute)
-	w.after(time.Hour)
+	w.confirm()
 	w.set(keepRule("a", -1))
 	w.fill(30)
 	w.restart()
@@ -275,14 +273,14 @@ func TestPassiveKeepsRules(t *testing.T) {
 	w.opts.Passive, w.opts.Retention = true, time.Hour
 	w.restart()
 	w.after(time.Minute)
-	w.after(2 * retention.GraceDuration)
+	w.after(2 * time.Hour)
 	w.has(5, 10, 10)
 	if got := w.Stats().Applied; got != applied {
 		t.Errorf("%d entries were added to the log", got-applied)
 	}
 }
 
-// TestRuleFreesFullDisk adds the first rule in read-only mode, where it has no grace period.
+// TestRuleFreesFullDisk adds the first rule in read-only mode.
 func TestRuleFreesFullDisk(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	w.fill(10)
@@ -290,6 +288,7 @@ func TestRuleFreesFullDisk(t *testing.T) {
 	w.mem.SetFree(roomWanted / 2)
 	w.restart()
 	w.set(keepRule("a|b", oneDay))
+	w.must(w.ConfirmRetention(t.Context()))
 	w.must(w.flushDue(t.Context(), []time.Time{start, start}))
 	w.after(time.Minute)
 	w.has(1, 1, 10)
@@ -310,7 +309,7 @@ func TestRulesAfterRebuild(t *testing.T) {
 	_, err := Recover(t.Context(), w.dir, &w.opts, func([]Finding) bool { return true })
 	w.must(err)
 	w.open()
-	w.after(retention.GraceDuration)
+	w.after(time.Hour)
 	w.has(60, 7, 17)
 }
 
@@ -364,10 +363,10 @@ func (m *ruleModel) keepOf(s string) time.Duration {
 	return m.opts.Retention
 }
 
-// pass advances the clock, waits for any grace period, and expires the samples of the model.
+// pass advances the clock, confirms any reduction, and expires the samples of the model.
 func (m *ruleModel) pass(d time.Duration) {
 	if m.after(d); m.Stats().Withheld != nil {
-		m.after(retention.GraceDuration)
+		m.must(m.ConfirmRetention(m.t.Context()))
 	}
 	for _, s := range "abcd" {
 		key := classLabels(string(s)).String()
@@ -490,7 +489,7 @@ func TestHasHadRetentionRulesOutlastsTheRules(t *testing.T) {
 	check(false, "without rules")
 
 	w.set(keepRule("a", 5*oneDay))
-	w.after(2 * time.Hour)
+	w.confirm()
 	w.has(4, 10, 10)
 	w.set()
 	check(true, "after the rule was removed")

@@ -165,6 +165,7 @@ func TestFullDiskRemedies(t *testing.T) {
 		must(f.t, f.Close())
 		f.disks.leave("data", free) // another program takes the WAL's preallocated space
 		f.open()
+		must(f.t, f.ConfirmRetention(f.t.Context()))
 		must(f.t, f.Maintain(f.t.Context()))
 	}
 	for name, c := range map[string]struct {

@@ -22,14 +22,13 @@ type Stats struct {
 	// MetadataRefused counts metadata in the log that was skipped because its name is too long.
 	MetadataRefused int64
 	MetadataDropped int64 // entries of metric metadata that exceeded its total size limit
-	// Withheld describes a retention change that is in its grace period, or is nil if there is
-	// none.
+	// Withheld describes a deletion that waits for DB.ConfirmRetention, or is nil if there is none.
 	Withheld   *Withheld
 	IndexCache block.CacheStats
 	// ObjectReads describes the reads of tiered blocks.
 	ObjectReads block.BucketStats
-	// RulesPending reports that the retention rules in effect differ from the configured ones: during
-	// a grace period, until all nodes support rules, or because the nodes do not agree.
+	// RulesPending reports that the retention rules in effect differ from the configured ones: until
+	// they are confirmed, until all nodes support rules, or because the nodes do not agree.
 	RulesPending bool
 	// Tier describes the object-store tier.
 	Tier TierStatus

@@ -166,7 +166,7 @@ func TestDeltasOnEveryPath(t *testing.T) {
 		require.NotZero(t, undecoded(res.Trace), "a cumulative series with start timestamps must still use statistics or rollups")
 	})
 	require.NoError(t, s.db.SetRetentionRules(t.Context(), []model.RetentionRule{{DownsampleAfter: 24 * time.Hour}}))
-	s.clock.ms.Add(hourMs + minuteMs) // the grace period
+	require.NoError(t, s.db.ConfirmRetention(t.Context()))
 	require.NoError(t, s.db.Maintain(t.Context()))
 	t.Run("downsampled", func(t *testing.T) {
 		res, err := newEngine(nil).Instant(t.Context(), `sum_over_time(switched_total[7h7m])`, time.UnixMilli(deltaEpoch+dayMs), query.QueryOptions{})

@@ -20,10 +20,11 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// downsample applies a rule for all series to the log, after its grace period.
+// downsample applies a rule for all series to the log.
 func (h *history) downsample(after time.Duration) {
 	for _, db := range h.dbs {
 		h.must(db.SetRetentionRules(h.t.Context(), []model.RetentionRule{{DownsampleAfter: after}}))
+		h.must(db.ConfirmRetention(h.t.Context()))
 	}
 	h.clock.ms.Add(hourMs + minuteMs)
 	h.maintain()

@@ -29,7 +29,7 @@ const (
 // Tour takes an aged store through every kind of background and admin job, while new series keep arriving.
 // Each step starts new processes, so that their peak memory belongs to its jobs. A Tour is not safe for concurrent use.
 type Tour struct {
-	// Binary should be built for amd64 with the invariants tag, which lets the tour shorten intervals and set the clock.
+	// Binary should be built with the invariants tag, which lets the tour shorten intervals.
 	Binary string
 	// Aged must have one shard and the default span. The caller stores it in DataDir.
 	Aged *workload.Aged

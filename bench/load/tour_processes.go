@@ -3,7 +3,6 @@ package load
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -32,10 +31,6 @@ func (r *stepRun) startServers(ctx context.Context) error {
 	if err := errors.Join(os.MkdirAll(bucket, 0o755), r.assignClusterAddrs()); err != nil {
 		return err
 	}
-	clockFile := filepath.Join(r.Dir, "clock")
-	if err := os.WriteFile(clockFile, binary.LittleEndian.AppendUint64(nil, uint64(r.step.clockOffset/time.Second)), 0o644); err != nil {
-		return err
-	}
 	nodes := r.step.nodes
 	if nodes == nil {
 		nodes = []string{firstNode}
@@ -58,7 +53,7 @@ func (r *stepRun) startServers(ctx context.Context) error {
 		}
 		spec := peers.Strandline(r.Binary, append(flags, r.step.flags...)...)
 		spec.Name = node
-		spec.Wrapper = append([]string{"env", "STRANDLINE_CLOCK_OFFSET_FILE=" + clockFile}, r.environment()...)
+		spec.Wrapper = append([]string{"env"}, r.environment()...)
 		g.Go(func() (err error) {
 			r.servers[i], err = peers.Start(ctx, spec, filepath.Join(r.Dir, node))
 			return err

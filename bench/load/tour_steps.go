@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -24,8 +26,7 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// oldAge selects the oldest two months of the history. That is at least one whole block, and too little for
-	// a change of the retention to have a grace period.
+	// oldAge selects the oldest two months of the history. That is at least one whole block.
 	oldAge = 670 * day
 
 	deletedNamespace     = 1
@@ -46,16 +47,15 @@ type tourStep struct {
 	prepare func(*Tour) error // changes files while no server runs
 	command []string
 
-	kinds       []budget.JobKind // that must complete
-	nodes       []string         // several form a cluster; default: firstNode
-	flags       []string
-	storeFlag   func(*Tour) string // a flag that depends on the store
-	bucket      bool               // configure the object store
-	clockOffset time.Duration
-	rules       []string // default: the recorded retention rules
-	request     func(*stepRun, context.Context) error
-	done        func(*stepRun, context.Context) error // returns the work that remains
-	verify      bool                                  // compare the samples afterwards
+	kinds     []budget.JobKind // that must complete
+	nodes     []string         // several form a cluster; default: firstNode
+	flags     []string
+	storeFlag func(*Tour) string // a flag that depends on the store
+	bucket    bool               // configure the object store
+	rules     []string           // default: the recorded retention rules
+	request   func(*stepRun, context.Context) error
+	done      func(*stepRun, context.Context) error // returns the work that remains
+	verify    bool                                  // compare the samples afterwards
 }
 
 // TourSteps returns the names of all steps, in the order in which they must run. Steps can be omitted, but some
@@ -91,12 +91,10 @@ func tourSteps() []tourStep {
 		{name: "retention-preview", kinds: kinds{budget.JobRetentionPreview}, request: (*stepRun).previewRetention},
 		{name: "delete", kinds: kinds{budget.JobDelete, budget.JobDeleteScan}, flags: []string{flushSoon}, request: (*stepRun).deleteSeries, done: (*stepRun).deleteApplied},
 		{name: "purge", kinds: kinds{budget.JobPurge}, request: postTo("admin/tsdb/clean_tombstones"), done: (*stepRun).purged},
-		{name: "retention", kinds: kinds{budget.JobRetention}, flags: []string{flushSoon}, rules: []string{expire, keepAll}},
-		// With this clock, the grace period has ended when the next step starts.
-		{name: "grace-period", clockOffset: -61 * time.Minute, flags: []string{"--max-future=2h"}, rules: []string{expire, downsample, keepAll},
-			done: logged("take effect after a grace period")},
+		{name: "retention", kinds: kinds{budget.JobRetention}, flags: []string{flushSoon}, rules: []string{expire, keepAll},
+			request: (*stepRun).confirmRetention},
 		{name: "downsampling", kinds: kinds{budget.JobDownsampling}, flags: []string{flushSoon}, rules: []string{expire, downsample, keepAll},
-			done: logged("downsampled a block")},
+			request: (*stepRun).confirmRetention, done: logged("downsampled a block")},
 		{name: "backup", kinds: kinds{budget.JobBackup}, request: postTo("admin/backup?name=tour")},
 		{name: "continuous-backup", bucket: true, kinds: kinds{budget.JobContinuousBackup, budget.JobBackupAudit, budget.JobBucketGC}, flags: []string{"--object-store-backup-keep=1d"}},
 		{name: "tier-upload", bucket: true, kinds: kinds{budget.JobTierUpload}, flags: []string{tier}, done: (*stepRun).tiered},
@@ -144,6 +142,21 @@ func (r *stepRun) requestUsage(ctx context.Context) error {
 
 func (r *stepRun) previewRetention(ctx context.Context) error {
 	return r.post(ctx, "admin/retention/dry_run?rules="+url.QueryEscape(`[{match: '{job="kube-state-metrics"}', keep: 1y}]`), nil)
+}
+
+// confirmRetention applies the retention rules of the step, if they wait for a confirmation.
+func (r *stepRun) confirmRetention(ctx context.Context) error {
+	const path = "admin/retention/confirm"
+	body, err := call(ctx, http.MethodPost, r.api(path), nil)
+	if err != nil {
+		return err
+	}
+
+	var waiting struct{ Data struct{ ID string } }
+	if err := json.Unmarshal(body, &waiting); err != nil {
+		return err
+	}
+	return r.post(ctx, path+"?id="+waiting.Data.ID, nil)
 }
 
 func (t *Tour) deletedUntil() time.Time {

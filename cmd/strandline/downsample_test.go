@@ -194,7 +194,7 @@ func TestImportReportsDownsampledDataThatRelabelingLoses(t *testing.T) {
 }
 
 //tier:long
-func TestImportWarnsOfDownsamplingWithoutGracePeriod(t *testing.T) {
+func TestImportWarnsOfDownsamplingWithoutConfirmation(t *testing.T) {
 	config := tempFile(t, "config.yml", `retention-rules: [{match: exempt, keep: 0}, {match: '{job="node"}', downsample-after: 10d}]`)
 	p := start(t, t.TempDir(), "--self-scrape-interval=0", "--config", config)
 	defer p.stop()

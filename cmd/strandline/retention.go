@@ -20,7 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
-// retentionFlags are the flags of the retention command and of its subcommand.
+// retentionFlags are the flags of the retention command.
 type retentionFlags struct {
 	queryFlags
 	file, retention, bytes string
@@ -37,16 +37,12 @@ the server's flags override the file, and a setting that is absent keeps its rec
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRetention(cmd, &f) },
 	}
-	f.add(cmd)
-	cmd.AddCommand(newRetentionConfirm())
-	return cmd
-}
-
-func (f *retentionFlags) add(cmd *cobra.Command) {
 	f.clusterFlags(cmd)
 	cmd.Flags().StringVar(&f.file, "config", "", "configuration file whose retention, retention-rules and retention-bytes are evaluated")
 	cmd.Flags().StringVar(&f.retention, "retention", "", "retention of the series that match no rule (overrides --config and the server's settings)")
 	cmd.Flags().StringVar(&f.bytes, "retention-bytes", "", "limit on the size of a node's blocks (overrides --config and the server's settings)")
+	cmd.AddCommand(newRetentionConfirm())
+	return cmd
 }
 
 // proposal returns the parameters that describe the proposed settings, and the configuration file if there is one. They

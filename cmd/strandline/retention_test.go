@@ -67,7 +67,7 @@ func TestRetentionCommand(t *testing.T) {
 	p.expect(`count_over_time(dev[5y])`, time.Now(), "4")
 	for path, want := range map[string]string{
 		"/metrics":              "strandline_retention_rules_pending 1",
-		"/api/v1/notifications": "will delete or downsample 3 samples",
+		"/api/v1/notifications": "would delete 3 samples",
 		"/api/v1/status/config": `retention-rules:\n- {match: '{__name__=\"slo\"}', keep: 0s}`,
 		"/api/v1/admin/retention/dry_run?rules=" + url.QueryEscape("- {match: a, keep: 1d}\n- {match: b}"): `"bad_data","error":"invalid parameter \"rules\": line 2`,
 		"/api/v1/admin/retention/dry_run?retention=soon":                                                   `"bad_data"`,
@@ -129,8 +129,8 @@ func TestRetentionConfirmCommand(t *testing.T) {
 	p := start(t, t.TempDir(), "--config", file, "--self-scrape-interval=0")
 	defer p.stop()
 	p.write("old", time.Now().AddDate(0, 0, -100), 1)
-	confirm := func(answer string, args ...string) (string, error) {
-		cmd := exec.Command(binary, append([]string{"retention", "confirm", "--server", p.url}, args...)...)
+	confirm := func(answer string) (string, error) {
+		cmd := exec.Command(binary, "retention", "confirm", "--server", p.url)
 		cmd.Stdin = strings.NewReader(answer)
 		out, err := cmd.CombinedOutput()
 		return strings.Join(strings.Fields(string(out)), " "), err
@@ -141,32 +141,29 @@ func TestRetentionConfirmCommand(t *testing.T) {
 	require.Contains(t, out, "nothing to confirm")
 
 	require.NoError(t, os.WriteFile(file, []byte("retention: 30d\nretention-bytes: 1GiB\n"), 0o600))
-	out, err = confirm("yes\n", "--retention", "30d", "--retention-bytes", "1GiB")
+	require.NoError(t, p.cmd.Process.Signal(syscall.SIGHUP))
+	p.waitFor("config reloaded")
+	_, err = confirm("no\n")
+	require.Error(t, err)
+	p.expect(`count_over_time(old[1y])`, time.Now(), "1")
+
+	out, err = confirm("yes\n")
 	require.NoError(t, err, out)
 	require.Contains(t, out, "new: retention: 30d, retention-rules: 0, retention-bytes: 1GiB")
 	require.Contains(t, out, "(all other series) 30d 1 1 1")
-
-	// A declined confirmation does not replace the previous one.
-	_, err = confirm("no\n", "--config", file, "--retention", "20d")
-	require.Error(t, err)
-
-	require.NoError(t, p.cmd.Process.Signal(syscall.SIGHUP))
-	p.waitFor("config reloaded")
-	_, body := p.get("/api/v1/notifications")
-	require.Contains(t, body, "An admin has confirmed")
+	p.expect(`absent_over_time(old[1y])`, time.Now(), "1")
 }
 
-func TestRetentionConfirmWarnsOnStandby(t *testing.T) {
-	for role, warns := range map[string]bool{"primary": false, "standby": true} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			fmt.Fprintf(w, `{"status":"success","data":{"id":"1","role":%q,"peerURL":"https://east.example"}}`, role)
-		}))
-		defer server.Close()
+// Release 0.8.0 accepts a confirmation, but does not apply the reduction.
+func TestRetentionConfirmFailsWithOlderServer(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"status":"success","data":{"id":"1"}}`)
+	}))
+	defer server.Close()
 
-		out, err := exec.Command(binary, "retention", "confirm", "--server", server.URL, "--yes", "--format", "json").CombinedOutput()
-		require.NoError(t, err, string(out))
-		require.Equal(t, warns, strings.Contains(string(out), "use --server https://east.example"), string(out))
-	}
+	out, err := exec.Command(binary, "retention", "confirm", "--server", server.URL, "--yes", "--format", "json").CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "run this command against an upgraded node")
 }
 
 // TestRetentionCommandWithOlderServer uses a server that rejects the config parameter.

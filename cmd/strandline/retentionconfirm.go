@@ -1,41 +1,39 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 	"github.com/strandline-db/strandline/engine"
 )
 
-var errNothingToConfirm = errors.New("nothing to confirm, because these settings delete no more than the policy in effect; " +
-	"to confirm a change that the server has not loaded yet, specify it with --config, --retention or --retention-bytes")
+var (
+	errNothingToConfirm = errors.New("nothing to confirm, because the retention settings that the server has loaded are in effect; " +
+		"to change them, edit the configuration and reload every node first")
+	errOlderServer = errors.New("the reduction was not applied, because the server runs a release before 0.9.0; run this command against an upgraded node")
+)
 
 func newRetentionConfirm() *cobra.Command {
 	var f retentionFlags
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "confirm",
-		Short: "Confirm that a reduction of the retention is intended, so that it raises no alert",
-		Long: `Show what a reduction of the retention deletes, and record that it is intended. StrandlineRetentionReductionPending
-then does not fire for this change, on any node of the cluster or on its standby.
-
-To avoid the alert, specify the new settings with the flags, and apply them within 24 hours. Without these flags, the
-command confirms the settings that the server has loaded. It changes no setting, and does not shorten the grace period.`,
-		Example: `  strandline retention confirm --config strandline.yml
-  strandline retention confirm --retention 90d --yes`,
+		Short: "Apply retention settings that wait because they delete a large share of the samples",
+		Long: `Show what the retention settings that the server has loaded would delete, and apply them immediately. Reload every
+node of a cluster first, and then run this command once, against any node. A standby requires its own confirmation.`,
+		Example: `  strandline retention confirm
+  strandline retention confirm --server http://n1:9595 --yes`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRetentionConfirm(cmd, &f, yes) },
 	}
-	f.add(cmd)
+	f.clusterFlags(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
@@ -44,12 +42,8 @@ func runRetentionConfirm(cmd *cobra.Command, f *retentionFlags, yes bool) error 
 	if f.format == "json" && !yes {
 		return errors.New("--format json requires --yes; to preview the change as JSON, run `strandline retention`")
 	}
-	form, _, err := f.proposal()
-	if err != nil {
-		return err
-	}
 
-	_, seen, err := requestReduction(cmd, f, form)
+	_, seen, err := requestReduction(cmd.Context(), f, "")
 	if err != nil {
 		return err
 	}
@@ -65,46 +59,38 @@ func runRetentionConfirm(cmd *cobra.Command, f *retentionFlags, yes bool) error 
 		}
 		fmt.Fprintln(out)
 	}
-	if len(seen.OlderNodes) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: these nodes run an older release and send StrandlineRetentionReductionPending anyway: %s. "+
-			"Upgrade them first, or silence the alert.\n", strings.Join(seen.OlderNodes, ", "))
-	}
-	warnIfStandby(cmd, f)
 	if !yes {
-		if err := confirm(cmd, "These samples will be deleted permanently, without an alert."); err != nil {
+		if err := confirm(cmd, "These samples will be deleted immediately and permanently."); err != nil {
 			return err
 		}
 	}
 
 	// The ID makes the server reject a change that differs from the one that was shown.
-	form.Set("id", seen.ID)
-	response, confirmed, err := requestReduction(cmd, f, form)
+	response, confirmed, err := requestReduction(cmd.Context(), f, seen.ID)
 	if err != nil {
 		return err
 	}
+	if !confirmed.Applied {
+		return errOlderServer
+	}
+
 	if f.format == "json" {
 		return writeJSON(out, response)
 	}
-	_, err = fmt.Fprintf(out, "confirmed; every node must have these settings by %s, and the samples are deleted after the grace period of one hour\n",
-		confirmed.ValidUntil.Format(time.RFC3339))
+	_, err = fmt.Fprintln(out, "confirmed; the settings are in effect")
 	return err
 }
 
-// warnIfStandby warns that a confirmation does not reach the primary. It prints nothing if the role is unknown.
-func warnIfStandby(cmd *cobra.Command, f *retentionFlags) {
-	var status standby.Status
-	err := f.Get(cmd.Context(), standby.StatusPath, nil, &status)
-	if err == nil && status.Role == standby.Standby {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: this server is a standby, so the confirmation does not cover its primary. "+
-			"To confirm a change of both sides, use --server %s.\n", status.PeerURL)
+// requestReduction describes the reduction that waits, and applies it if id is not empty.
+func requestReduction(ctx context.Context, f *retentionFlags, id string) (*client.Response, *engine.RetentionReduction, error) {
+	request := f.Change
+	if id == "" {
+		request = f.Query
 	}
-}
 
-// requestReduction describes the reduction in form, and confirms it if form has its ID. Both can be repeated.
-func requestReduction(cmd *cobra.Command, f *retentionFlags, form url.Values) (*client.Response, *engine.RetentionReduction, error) {
-	response, err := f.Query(cmd.Context(), admin.ConfirmRetentionPath, form)
+	response, err := request(ctx, admin.ConfirmRetentionPath, url.Values{"id": {id}})
 	if response != nil && response.ErrorType == "not_found" {
-		return nil, nil, fmt.Errorf("%w; a confirmation requires a server of release 0.8.0 or later", err)
+		return nil, nil, fmt.Errorf("%w: %w", errOlderServer, err)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -17,7 +17,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// minDownsampleAfter rejects minutes that were meant as months. An empty store has no grace period, so
+// minDownsampleAfter rejects minutes that were meant as months. An empty store requires no confirmation, so
 // they would downsample all history that is imported later.
 const minDownsampleAfter = time.Hour
 

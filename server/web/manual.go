@@ -79,6 +79,14 @@ func manualLocation(name string) (page, section string) {
 	return name, ""
 }
 
+// manualAnchor returns the current anchor of a section that earlier releases link to.
+func manualAnchor(page, anchor string) string {
+	if page == "retention" && anchor == "grace-period" {
+		return "confirming-a-reduction"
+	}
+	return anchor
+}
+
 // redirectManualAlias redirects a request that names a manual page by an alias, and reports whether
 // it did.
 func redirectManualAlias(ctx *fasthttp.RequestCtx) bool {
@@ -88,11 +96,14 @@ func redirectManualAlias(ctx *fasthttp.RequestCtx) bool {
 	args := ctx.QueryArgs()
 	name := string(args.Peek("page"))
 	page, section := manualLocation(name)
-	if page == name {
+	requested := string(args.Peek("at"))
+	anchor := manualAnchor(page, cmp.Or(requested, section))
+	if page == name && anchor == requested {
 		return false
 	}
+
 	args.Set("page", page)
-	if anchor := cmp.Or(string(args.Peek("at")), section); anchor != "" {
+	if anchor != "" {
 		args.Set("at", anchor)
 	}
 	// The location is relative, because a reverse proxy may serve the UI under a path prefix.

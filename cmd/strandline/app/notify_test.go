@@ -56,7 +56,7 @@ func alertLog(t *testing.T) *fixture {
 }
 
 //tier:long
-func TestConfirmationOfRetentionCoversStandby(t *testing.T) {
+func TestEachSideConfirmsItsRetention(t *testing.T) {
 	t.Parallel()
 	p := newStandbyPair(t)
 	a := p.first.start()
@@ -64,32 +64,26 @@ func TestConfirmationOfRetentionCoversStandby(t *testing.T) {
 	a.write("old 1 %d", time.Now().AddDate(0, 0, -100).UnixMilli())
 	b.await("/api/v1/export?start=0&match[]=old", "old")
 
-	confirm := func(side *standbySide, retention string) {
-		target := admin.ConfirmRetentionPath + "?retention=" + retention
-		var seen struct{ Data engine.RetentionReduction }
-		require.NoError(t, json.Unmarshal([]byte(side.must(http.StatusOK, http.MethodPost, target, "")), &seen))
-		side.must(http.StatusBadRequest, http.MethodPost, target+"&id=other", "")
-		side.must(http.StatusOK, http.MethodPost, target+"&id="+seen.Data.ID, "")
-	}
-	restart := func(side *standbySide, retention string) {
+	const condition = `strandline_condition_active{condition="StrandlineRetentionReductionPending"} `
+	for _, side := range []*standbySide{a, b} {
 		require.NoError(t, side.stop())
-		side.flags["retention"] = retention
+		side.flags["retention"] = "30d"
 		side.start()
 	}
-	const condition = `strandline_condition_active{condition="StrandlineRetentionReductionPending"} `
 
-	confirm(a, "30d")
 	for _, side := range []*standbySide{a, b} {
-		restart(side, "30d")
-		side.await("/api/v1/notifications", "An admin has confirmed")
+		side.await("/api/v1/notifications", "run `strandline retention confirm`")
+		side.await("/metrics", condition+"1")
+		side.await("/api/v1/export?start=0&match[]=old", "old")
+
+		var seen struct{ Data engine.RetentionReduction }
+		require.NoError(t, json.Unmarshal([]byte(side.must(http.StatusOK, http.MethodPost, admin.ConfirmRetentionPath, "")), &seen))
+		side.must(http.StatusBadRequest, http.MethodPost, admin.ConfirmRetentionPath+"?id=other", "")
+		side.must(http.StatusOK, http.MethodPost, admin.ConfirmRetentionPath+"?id="+seen.Data.ID, "")
+
+		require.NotContains(t, side.must(http.StatusOK, http.MethodGet, "/api/v1/export?start=0&match[]=old", ""), "old")
 		side.await("/metrics", condition+"0")
 	}
-
-	restart(b, "20d")
-	b.await("/api/v1/notifications", "run `strandline retention confirm`")
-	b.await("/metrics", condition+"1")
-	confirm(b, "20d")
-	b.await("/metrics", condition+"0")
 }
 
 //tier:long

@@ -87,7 +87,7 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 		}
 	}
 
-	retentionDays = days - 2 // too small a change for a grace period
+	retentionDays = days - 2 // too small a change for a confirmation
 	restart(1, *latest)
 	restart(2, *latest)
 	restart(0, program)

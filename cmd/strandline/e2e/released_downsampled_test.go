@@ -134,7 +134,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 		awaitMaintenance(t, text, func() bool { return bytes.Contains(c.nodes[0].wrote(), []byte(text)) })
 	}
 
-	awaitLog("raised the feature level") // That release applies the rule, so later samples get no grace period.
+	awaitLog("raised the feature level") // That release applies the rule, so later samples need no confirmation.
 	c.restart(t, 1)                      // Meanwhile, the leader commits the cutoffs of the rule.
 	c.replaceAll(t, *latest)
 	change(1, program)

@@ -166,7 +166,7 @@ func rejectsNewerFormat(t *testing.T, back *child) {
 }
 
 // TestReleasedRollbackWithRules checks that a standalone server can be rolled back until a retention
-// rule takes effect, which a rule that deletes data does only after its grace period.
+// rule takes effect, which a rule that deletes data does only after a confirmation.
 //
 //tier:released
 func TestReleasedRollbackWithRules(t *testing.T) {
@@ -294,7 +294,8 @@ func TestReleasedClusterWithLongerRetention(t *testing.T) {
 			c.await(t, i)
 		}
 	}
-	restart("30d", program) // too small a change for a grace period
+	restart("30d", program)
+	strand(t, "retention", "confirm", "--server", c.nodes[0].base, "--yes")
 	awaitMaintenance(t, "the expiry", func() bool { return stored(c.nodes[2], "1") == 0 })
 	restart("90d", *latest)
 	awaitMaintenance(t, "an accepted sample", func() bool { write(2); return stored(c.nodes[2], "2") > 0 })

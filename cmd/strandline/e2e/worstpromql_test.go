@@ -105,7 +105,6 @@ func worstSelectors() []worstInput {
 		postForm("several", "admin/retention/dry_run", 400, retentionRules(several...)),
 		postForm("many rules", "admin/retention/dry_run", 400, url.Values{"rules": {"[" + strings.Repeat("a,", 250_000) + "]"}}),
 		postForm("overlapping rules", "admin/retention/dry_run", 200, retentionRules(numbered(`stored{i!="%d"}`, 100)...)),
-		postForm("overlapping rules", "admin/retention/confirm", 200, retentionRules(numbered(`stored{i!="%d"}`, 100)...)),
 		postForm("long fuzzy term", "search/label_values", 400, url.Values{"label": {"instance"}, "fuzz_alg": {"jarowinkler"},
 			"fuzz_threshold": {"1"}, "search[]": {strings.Repeat("é", 300_000)}}),
 		postForm("allowed fuzzy terms", "search/label_values", 200, url.Values{"label": {"instance"}, "fuzz_alg": {"jarowinkler"},

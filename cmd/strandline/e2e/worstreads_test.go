@@ -76,7 +76,7 @@ func worstParameters() []worstInput {
 	add(http.MethodPost, http.StatusBadRequest, "admin/standby/promote", "force")
 	add(http.MethodPost, http.StatusForbidden, "standby/exchange standby/write")
 	add(http.MethodPost, http.StatusBadRequest, "admin/retention/dry_run", "rules", "retention", "bytes")
-	add(http.MethodPost, http.StatusBadRequest, "admin/retention/confirm", "rules", "retention", "bytes", "id")
+	add(http.MethodPost, http.StatusBadRequest, "admin/retention/confirm", "id")
 	add(http.MethodPost, http.StatusBadRequest, "relabel/dry_run", "series[]")
 	inputs = append(inputs, worstInput{name: "relabel/dry_run many series", method: http.MethodGet, status: http.StatusOK,
 		path: "/api/v1/relabel/dry_run?" + strings.Repeat("series[]=a&", 9900)})

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -73,6 +74,16 @@ func (db *DB) run() {
 // authentication. Live graphs require that middleware which wraps the http.ResponseWriter has an Unwrap method; see
 // [http.ResponseController].
 func (db *DB) Handler(prefix string) http.Handler { return db.core.Handler(prefix) }
+
+// ConfirmRetention applies an Options.Retention or Options.MaxBytes that would delete more than a tenth of the samples.
+// Until then, the previous values stay in effect, and the alert StrandlineRetentionReductionPending fires. It does
+// nothing if no such change waits. The deletion is permanent.
+func (db *DB) ConfirmRetention(ctx context.Context) error {
+	if err := db.checkOpen(); err != nil {
+		return err
+	}
+	return db.core.DB.ConfirmRetention(ctx)
+}
 
 // Wait blocks until the DB is closed, and returns the same error as Close. A DB closes itself if a write to its disk
 // fails, and its last alert is then StrandlineStorageFailed. A long-running program should therefore call Wait in a

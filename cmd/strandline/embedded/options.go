@@ -37,7 +37,7 @@ type Options struct {
 	ExternalURL string
 
 	// Retention is how long samples are kept. Negative: forever. Default: the value that the directory was last
-	// opened with, or 395 days.
+	// opened with, or 395 days. A large reduction of it or of MaxBytes waits for [DB.ConfirmRetention].
 	Retention time.Duration
 	// MaxBytes is the maximum size of the stored samples, above which the oldest are deleted. The WAL, which holds
 	// up to two hours of samples, needs additional space. Negative: no limit. Default: the value that the directory was

@@ -73,7 +73,6 @@ func (m *Manager) SizeLimitUnblocked() bool {
 // predictSizeLimit estimates the time range that a size limit would keep. Any node can become the leader of
 // its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
 func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
-	limit = m.eventualLimit(limit)
 	kept = planSize(m.retainedBlocks(), now.UnixMilli(), limit).eventual
 	if c := m.env.Peers(); c != nil && limit > 0 {
 		cutoffs := c.SizeCutoffs(ctx, limit)

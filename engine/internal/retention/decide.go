@@ -112,9 +112,16 @@ func (p *Policy) extends(old *Policy) bool {
 // Report is what the other members of a cluster need to know about a node's retention
 // settings. It is exchanged as JSON. The zero value represents a node that has set nothing.
 type Report struct {
+	// Settings identifies the node's settings, unless Proposed does. Use the method settings.
 	Settings policyID `json:"settings,omitzero"`
-	// Harmless is an agreed policy that needs no grace period for the samples on this node.
+	// Proposed replaces Settings while they may require a confirmation. Release 0.8.0 records an agreed policy without
+	// one, so it must not see an agreement.
+	Proposed policyID `json:"proposed,omitzero"`
+	// Harmless is an agreed policy that needs no confirmation for the samples on this node, and Share its impact on them.
 	Harmless policyID `json:"harmless,omitzero"`
+	Share    float64  `json:"share,omitempty"`
+	// Overdue reports that the node withholds the deletion of overdue samples.
+	Overdue bool `json:"overdue,omitempty"`
 	// New reports that the node started empty, and knows of no member that did not. It is false if the
 	// default retention would delete samples that the node has accepted since.
 	New bool `json:"new,omitempty"`
@@ -128,29 +135,20 @@ type Report struct {
 	DiskLimit int64 `json:"diskLimit,omitempty"`
 	// Starts describes the node's replicas at that run. Older versions do not set it.
 	Starts shardStarts `json:"starts,omitempty"`
-	// Confirms reports that the node's release honors confirmations. See ConfirmationKey.
-	Confirms bool `json:"confirms,omitempty"`
 }
 
-// gracePeriod delays a policy that deletes much stored data. The zero value is none.
-type gracePeriod struct {
-	Policy policyID `json:"policy"`
-	Since  int64    `json:"since"` // Unix milliseconds
-}
+// settings returns the ID of the node's settings.
+func (r *Report) settings() policyID { return cmp.Or(r.Proposed, r.Settings) }
 
-func (g gracePeriod) end() time.Time { return time.UnixMilli(g.Since).Add(GraceDuration) }
-
-// policyInput is the snapshot from which a node decides on the policy.
-type policyInput struct {
-	recorded *Policy
-	grace    gracePeriod
-	own      Settings
-	peers    map[string]*Report // all other members; nil for one that did not respond
-	now      time.Time
-	full     bool // this node's disk
-	behind   bool // this node's replicas may lack committed samples, so abrupt can miss some
-	// abrupt reports whether going from one policy to another needs a grace period for this node's samples.
-	abrupt func(from, to *Policy) bool
+// setSettings stores the ID of the node's settings. cleared reports that they need no confirmation on this node.
+func (r *Report) setSettings(id policyID, cleared bool) {
+	r.Settings = policyID{}
+	r.Proposed = policyID{}
+	if cleared {
+		r.Settings = id
+	} else {
+		r.Proposed = id
+	}
 }
 
 // agreement compares the settings of the members.
@@ -161,9 +159,12 @@ type agreement struct {
 	unreachable []string
 }
 
-// agreed reports whether every member has explicitly set a change that may delete more.
+// reduces reports whether this node's settings include a change that may delete more.
+func (a *agreement) reduces() bool { return a.wanted.id != a.extended.id }
+
+// agreed reports whether every member has explicitly set such a change.
 func (a *agreement) agreed() bool {
-	return a.wanted.id != a.extended.id && len(a.differing)+len(a.unreachable) == 0
+	return a.reduces() && len(a.differing)+len(a.unreachable) == 0
 }
 
 // compareSettings requires agreement on the whole policy, because a shorter retention that all members
@@ -172,7 +173,7 @@ func compareSettings(recorded *Policy, own Settings, peers map[string]*Report) (
 	retention, bytes := larger(recorded.fallback, own.Retention), larger(recorded.bytes, own.Bytes)
 	for _, r := range peers {
 		if r != nil {
-			retention, bytes = larger(retention, r.Settings.Retention), larger(bytes, r.Settings.Bytes)
+			retention, bytes = larger(retention, r.settings().Retention), larger(bytes, r.settings().Bytes)
 		}
 	}
 	a.extended = newPolicy(retention, recorded.rules, bytes)
@@ -184,7 +185,7 @@ func compareSettings(recorded *Policy, own Settings, peers map[string]*Report) (
 	for _, name := range slices.Sorted(maps.Keys(peers)) {
 		if r := peers[name]; r == nil {
 			a.unreachable = append(a.unreachable, name)
-		} else if (policyID{Bytes: limit}).over(r.Settings).over(a.extended.id) != a.wanted.id {
+		} else if (policyID{Bytes: limit}).over(r.settings()).over(a.extended.id) != a.wanted.id {
 			a.differing = append(a.differing, name)
 		}
 	}
@@ -197,7 +198,7 @@ func largestLimit(own Settings, peers map[string]*Report) int64 {
 	smallest, largest := own.Bytes, own.Bytes
 	for _, r := range peers {
 		if r != nil {
-			smallest, largest = min(smallest, r.Settings.Bytes), max(largest, r.Settings.Bytes)
+			smallest, largest = min(smallest, r.settings().Bytes), max(largest, r.settings().Bytes)
 		}
 	}
 	if smallest <= 0 {
@@ -206,75 +207,46 @@ func largestLimit(own Settings, peers map[string]*Report) int64 {
 	return largest
 }
 
-// policyDecision is what a node records, and whether it may apply it.
+// policyInput is the snapshot from which a node decides on the policy.
+type policyInput struct {
+	agreement
+	peers  map[string]*Report // all other members; nil for one that did not respond
+	change impact             // of the wanted policy on this node's samples
+	behind bool               // this node's replicas may lack committed samples, so change can miss some
+}
+
+// policyDecision is what a node records and reports.
 type policyDecision struct {
 	agreement
 	policy   *Policy
-	grace    gracePeriod
-	pending  *Policy  // if not nil, no samples expire until this policy has taken effect
 	harmless policyID // see Report
-	behind   bool     // pending waits for this node's replicas
+	share    float64  // the largest impact of policy on any member, if it is a reduction
+	behind   bool     // an agreed change waits for this node's replicas
 }
 
-// awaitsNode reports whether a change has a grace period, but cannot take effect because a member is down.
-func (d *policyDecision) awaitsNode() bool {
-	return len(d.unreachable) > 0 && d.grace.Policy == d.wanted.id && d.wanted.id != d.policy.id
-}
-
-// announced returns the policy that is reported as pending, or nil.
-func (d *policyDecision) announced() *Policy {
-	if d.awaitsNode() { // the period keeps running, so the change can take effect as soon as the node returns
-		return d.wanted
-	}
-	return d.pending
-}
-
-// decidePolicy returns the next state of the records.
+// decidePolicy returns the next policy. It never includes a reduction that requires a confirmation.
 func decidePolicy(in *policyInput) policyDecision {
-	d := policyDecision{agreement: compareSettings(in.recorded, in.own, in.peers), grace: in.grace}
-	d.policy = d.extended
-	// A member that is down does not cancel the grace period of a change, but one with other settings does.
-	if d.grace.Policy != d.policy.id && (d.grace.Policy != d.wanted.id || len(d.differing) > 0) {
-		d.grace = gracePeriod{}
-	}
-	target, agreed := d.policy, d.agreed()
-	if agreed {
-		target = d.wanted
-	}
-	switch {
-	case d.grace.Policy == target.id:
-		if d.grace.Since > in.now.Add(GraceDuration).UnixMilli() { // the clock was ahead
-			d.grace.Since = in.now.UnixMilli()
-		}
-	case !in.abrupt(d.policy, target):
-		if !agreed {
-			return d
-		}
-		if in.behind {
-			d.pending, d.behind = target, true
-			return d
-		}
-		d.harmless = target.id
-		for _, r := range in.peers {
-			if r.Harmless != target.id {
-				d.pending = target
-				return d
-			}
-		}
-		d.policy, d.grace = target, gracePeriod{}
+	d := policyDecision{agreement: in.agreement, policy: in.extended}
+	if !in.agreed() || in.change.large {
 		return d
-	default: // this also replaces the period of a change that waits for a member, which would delay expiry indefinitely
-		d.grace = gracePeriod{target.id, in.now.UnixMilli()}
 	}
-	// A node with a full disk leads no shard, so it ends the grace period for the other nodes too.
-	if agreed && in.full {
-		d.grace.Since = min(d.grace.Since, in.now.Add(-GraceDuration).UnixMilli())
+	if in.behind {
+		d.behind = true
+		return d
 	}
-	if in.now.Before(d.grace.end()) {
-		d.pending = target
-	} else {
-		d.policy = target
+
+	// The members have different shards, so each of them must have examined its own.
+	d.harmless = in.wanted.id
+	share := in.change.share
+	for _, r := range in.peers {
+		if r.Harmless != in.wanted.id {
+			return d
+		}
+		share = max(share, r.Share)
 	}
+
+	d.policy = in.wanted
+	d.share = share
 	return d
 }
 

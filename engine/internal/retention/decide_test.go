@@ -23,57 +23,41 @@ func TestDecidePolicy(t *testing.T) {
 	harmless := func(s Settings) *Report {
 		return &Report{Settings: s.id(), Harmless: recorded.with(s).id}
 	}
-	since := func(s Settings, ago time.Duration) gracePeriod {
-		return gracePeriod{recorded.with(s).id, start.Add(-ago).UnixMilli()}
-	}
 	moreRules := Settings{Rules: ruleList(keepRule("b", -1), slo)}
 	for name, c := range map[string]struct {
-		own          Settings
-		peer         *Report
-		grace        gracePeriod
-		abrupt, full bool
-		want         Settings // over the recorded policy
-		wantGrace    gracePeriod
-		pending      bool
+		own           Settings
+		peer          *Report
+		large, behind bool
+		want          Settings // over the recorded policy
 	}{
-		"absent":                      {peer: report(Settings{})},
-		"absent on a full disk":       {peer: report(Settings{}), full: true},
-		"longer here":                 {own: long, peer: report(short), want: long},
-		"longer there":                {own: short, peer: report(long), want: long},
-		"longer with a member down":   {own: long, want: long},
-		"no size limit":               {own: Settings{Bytes: -1}, want: Settings{Bytes: -1}},
-		"a rule that keeps more":      {own: moreRules, want: moreRules},
-		"a rule that keeps less":      {own: Settings{Rules: ruleList(slo, keepRule("b", oneDay))}, peer: report(Settings{})},
-		"downsampling":                {own: Settings{Rules: ruleList(downsampleRule("a", -1, oneDay))}, peer: report(Settings{})},
-		"equivalent rules":            {own: Settings{Rules: ruleList(slo, keepRule("b", 0))}, peer: report(Settings{})},
-		"forever and no rules":        {own: Settings{Retention: -1, Rules: ruleList()}, peer: report(Settings{}), want: Settings{Retention: -1}},
-		"shorter here only":           {own: short, peer: report(Settings{}), full: true},
-		"shorter there only":          {peer: harmless(short)},
-		"smaller size here only":      {own: Settings{Bytes: 1}, peer: report(Settings{})},
-		"size limits differ":          {own: Settings{Bytes: 100}, peer: &Report{Settings: policyID{Bytes: 200}, Harmless: recorded.with(Settings{Bytes: 200}).id}, want: Settings{Bytes: 200}},
-		"size limit, member down":     {own: Settings{Bytes: 100}},
-		"size limits, other rules":    {own: Settings{Bytes: 100}, peer: harmless(Settings{Bytes: 200, Rules: ruleList()})},
-		"overdue with a member down":  {own: short, abrupt: true, grace: since(short, 2*GraceDuration), wantGrace: since(Settings{}, 0), pending: true},
-		"shorter, member down":        {own: short},
-		"shorter, other rules":        {own: short, peer: harmless(Settings{Retention: short.Retention, Rules: ruleList()})},
-		"agreed and harmless":         {own: short, peer: harmless(short), want: short},
-		"agreed, not examined there":  {own: short, peer: report(short), pending: true},
-		"agreed and abrupt":           {own: short, peer: harmless(short), abrupt: true, wantGrace: since(short, 0), pending: true},
-		"agreed on a full disk":       {own: short, peer: report(short), abrupt: true, full: true, want: short, wantGrace: since(short, GraceDuration)},
-		"in the grace period":         {own: short, peer: report(short), grace: since(short, time.Minute), wantGrace: since(short, time.Minute), pending: true},
-		"after the grace period":      {own: short, peer: report(short), grace: since(short, GraceDuration), want: short, wantGrace: since(short, GraceDuration)},
-		"down after the grace period": {own: short, grace: since(short, GraceDuration), wantGrace: since(short, GraceDuration)},
-		"reverted here":               {peer: report(short), grace: since(short, GraceDuration)},
-		"reverted there":              {own: short, peer: report(Settings{}), grace: since(short, GraceDuration)},
-		"grace period in the future":  {own: short, peer: report(short), grace: since(short, -year), wantGrace: since(short, 0), pending: true},
-		"old backup on a full disk":   {peer: report(Settings{}), abrupt: true, full: true, wantGrace: since(Settings{}, 0), pending: true},
+		"absent":                     {peer: report(Settings{})},
+		"longer here":                {own: long, peer: report(short), want: long},
+		"longer there":               {own: short, peer: report(long), want: long},
+		"longer, proposed there":     {peer: &Report{Proposed: long.id()}, want: long},
+		"longer with a member down":  {own: long, want: long},
+		"no size limit":              {own: Settings{Bytes: -1}, want: Settings{Bytes: -1}},
+		"a rule that keeps more":     {own: moreRules, want: moreRules},
+		"a rule that keeps less":     {own: Settings{Rules: ruleList(slo, keepRule("b", oneDay))}, peer: report(Settings{})},
+		"downsampling":               {own: Settings{Rules: ruleList(downsampleRule("a", -1, oneDay))}, peer: report(Settings{})},
+		"equivalent rules":           {own: Settings{Rules: ruleList(slo, keepRule("b", 0))}, peer: report(Settings{})},
+		"forever and no rules":       {own: Settings{Retention: -1, Rules: ruleList()}, peer: report(Settings{}), want: Settings{Retention: -1}},
+		"shorter here only":          {own: short, peer: report(Settings{})},
+		"shorter there only":         {peer: harmless(short)},
+		"smaller size here only":     {own: Settings{Bytes: 1}, peer: report(Settings{})},
+		"size limits differ":         {own: Settings{Bytes: 100}, peer: &Report{Settings: policyID{Bytes: 200}, Harmless: recorded.with(Settings{Bytes: 200}).id}, want: Settings{Bytes: 200}},
+		"size limit, member down":    {own: Settings{Bytes: 100}},
+		"size limits, other rules":   {own: Settings{Bytes: 100}, peer: harmless(Settings{Bytes: 200, Rules: ruleList()})},
+		"shorter, member down":       {own: short},
+		"shorter, other rules":       {own: short, peer: harmless(Settings{Retention: short.Retention, Rules: ruleList()})},
+		"agreed and harmless":        {own: short, peer: harmless(short), want: short},
+		"agreed, not harmless there": {own: short, peer: report(short)},
+		"agreed and large":           {own: short, peer: harmless(short), large: true},
+		"agreed, replicas behind":    {own: short, peer: harmless(short), behind: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := decidePolicy(&policyInput{recorded: recorded, grace: c.grace, own: c.own, peers: map[string]*Report{"n2": c.peer},
-				now: start, full: c.full, abrupt: func(_, _ *Policy) bool { return c.abrupt }})
+			peers := map[string]*Report{"n2": c.peer}
+			d := decidePolicy(&policyInput{agreement: compareSettings(recorded, c.own, peers), peers: peers, change: impact{large: c.large}, behind: c.behind})
 			require.Equal(t, recorded.with(c.want).id, d.policy.id)
-			require.Equal(t, c.wantGrace, d.grace)
-			require.Equal(t, c.pending, d.pending != nil)
 		})
 	}
 }

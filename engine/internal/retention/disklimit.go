@@ -28,7 +28,7 @@ func (m *Manager) followDisks(p *Policy, isFirst bool, peers map[string]*Report)
 // commonDiskLimit returns the smallest disk limit of all members. It returns 0 if one of them is down, has no disk limit
 // or has an explicit size limit.
 func commonDiskLimit(own *Report, peers map[string]*Report) int64 {
-	usesDiskLimit := func(r *Report) bool { return r != nil && r.DiskLimit != 0 && r.Settings.Bytes == 0 }
+	usesDiskLimit := func(r *Report) bool { return r != nil && r.DiskLimit != 0 && r.settings().Bytes == 0 }
 	if !usesDiskLimit(own) {
 		return 0
 	}

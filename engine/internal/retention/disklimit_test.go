@@ -17,6 +17,7 @@ func TestCommonDiskLimit(t *testing.T) {
 		"down":           {nil, 0},
 		"older release":  {&Report{}, 0},
 		"explicit limit": {&Report{DiskLimit: 80, Settings: policyID{Bytes: 10}}, 0},
+		"proposed limit": {&Report{DiskLimit: 80, Proposed: policyID{Bytes: 10}}, 0},
 	} {
 		require.Equal(t, c.want, commonDiskLimit(&Report{DiskLimit: 80}, map[string]*Report{"n2": c.peer}), name)
 	}

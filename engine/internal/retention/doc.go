@@ -2,10 +2,10 @@
 //
 // Samples are deleted by one recorded Policy, never by the Settings of a node. Pure functions (decide.go) derive
 // the next policy from the settings of all members, and the Manager records it (record.go). A change that only keeps
-// more needs one node. Any other needs every member, and a grace period if it deletes much data (grace.go). The
-// leader of each shard turns the policy into operations (cutoff.go, policy.go, downsample.go), which the caller commits.
-// A restore or a recovery suspends the size limit (suspend.go). If shards have different cutoffs, queries warn about the
-// period between them (incomplete.go). An admin can confirm that a grace period is intended (confirm.go).
+// more needs one node. Any other needs every member, and if it deletes a large share of the samples (impact.go,
+// withhold.go), a confirmation (confirm.go). The leader of each shard turns the policy into operations (cutoff.go,
+// policy.go, downsample.go), which the caller commits. A restore or a recovery suspends the size limit (suspend.go).
+// If shards have different cutoffs, queries warn about the period between them (incomplete.go).
 //
 // The package reads the shards but never changes them, and starts no goroutine. See ../../DESIGN.md.
 package retention

@@ -63,62 +63,47 @@ func (m *Manager) overdueDownsampling(p *Policy, s *shard.Shard, now time.Time) 
 	return s.RoundDownsampling(now, cs, m.env.Shards.DedupLabel())
 }
 
-// mayDownsampleAbruptly reports whether countAbruptDownsampling may find samples. It reads no series.
-func (m *Manager) mayDownsampleAbruptly(from, to *Policy, s *shard.Shard, now time.Time) bool {
-	target := to.DownsamplingAt(now)
-	if len(target) == 0 || s.OldestSample() >= target.Latest() {
-		return false
+// laggingDownsampling returns the cutoffs that are due in a shard if it is further behind than normal aging leaves it, and
+// otherwise nil.
+func (m *Manager) laggingDownsampling(p *Policy, s *shard.Shard, now time.Time) shard.Cutoffs {
+	if s.DownsamplingRules().Covers(m.overdueDownsampling(p, s, now)) {
+		return nil
 	}
-	overdue := m.overdueDownsampling(to, s, now)
-	return !s.DownsamplingRules().Covers(overdue) || !from.DownsamplingAt(now).Covers(overdue)
-}
-
-// countAbruptDownsampling counts the samples of a shard that a policy downsamples, in the series that the
-// previous policy or the shard's last downsampling left further behind than normal aging does. They
-// require a grace period. Samples before the retention cutoffs are not counted.
-func (m *Manager) countAbruptDownsampling(ctx context.Context, from, to *Policy, i int, now time.Time, retention shard.Cutoffs) (n int64, err error) {
-	s := m.env.Shards.All()[i]
-	if !m.mayDownsampleAbruptly(from, to, s, now) {
-		return 0, nil
-	}
-	applied, previous, overdue := s.DownsamplingRules(), from.DownsamplingAt(now), m.overdueDownsampling(to, s, now)
-	target := s.RoundDownsampling(now, to.DownsamplingAt(now), m.env.Shards.DedupLabel())
-	for rule := range target {
-		abrupt := func(x model.Series) bool {
-			key := model.AppendKey(nil, x.Labels())
-			return min(applied.Of(key), previous.Of(key)) < overdue[rule].T
-		}
-		samples, err := countRaw(ctx, m.env.LocalReader(i), target, rule, retention[rule].T, abrupt)
-		n += samples
-		if err != nil {
-			return n, err
-		}
-	}
-	return n, nil
+	return s.RoundDownsampling(now, p.DownsamplingAt(now), m.env.Shards.DedupLabel())
 }
 
 // countRaw counts the float samples from minT to the cutoff of rule i that are not downsampled yet.
-// include selects series, and may be nil.
-func countRaw(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, minT int64, include func(model.Series) bool) (samples int64, err error) {
-	if minT = max(minT, -maxTime); cs[i].T <= minT {
+func countRaw(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, minT int64) (samples int64, err error) {
+	if cs[i].T <= minT {
 		return 0, nil
 	}
+
 	var c model.Columns
 	err = eachSeriesOfRule(ctx, r, cs, i, span{-maxTime, cs[i].T - 1}, func(s model.Series) error {
-		if include != nil && !include(s) {
-			return nil
-		}
-		if err := readCounts(ctx, &c, s, minT, cs[i].T-1); err != nil {
-			return err
-		}
-		for k, e := range c.Estimates { // the samples that were kept are between the estimates
-			start := model.DownsampleStart(e.MinT)
-			c.Estimates[k].MinT, c.Estimates[k].MaxT = start, start+model.DownsampleInterval-1
-		}
-		c.DropRanges(0, c.Estimates)
-		expired, _ := slices.BinarySearch(c.T, minT)
-		samples += c.Floats(expired)
-		return nil
+		n, err := countRawSamples(ctx, &c, s, span{minT, cs[i].T - 1})
+		samples += n
+		return err
 	})
 	return samples, err
+}
+
+// countRawSamples is like countSamples, but counts only the float samples that are not downsampled yet.
+func countRawSamples(ctx context.Context, c *model.Columns, s model.Series, within span) (int64, error) {
+	if within.minT > within.maxT {
+		return 0, nil
+	}
+	if err := readCounts(ctx, c, s, within); err != nil {
+		return 0, err
+	}
+
+	// The samples that were kept are between the estimates.
+	for k, e := range c.Estimates {
+		start := model.DownsampleStart(e.MinT)
+		c.Estimates[k].MinT = start
+		c.Estimates[k].MaxT = start + model.DownsampleInterval - 1
+	}
+	c.DropRanges(0, c.Estimates)
+
+	first, _ := slices.BinarySearch(c.T, within.minT)
+	return c.Floats(first), nil
 }

@@ -85,7 +85,7 @@ func TestSuspensionWithdrawsSharedCutoff(t *testing.T) {
 	env.Peers = func() Peers { return fakePeers{"a": {New: true, Settings: Settings{Bytes: 1000}.id(), Bytes: 999}} }
 	m := New(env, Settings{Bytes: 1000}, true)
 	m.Ops(t.Context(), start)
-	require.True(t, m.replaceSizeCutoff(t.Context(), 0, &sharedCutoff{PolicyRev: m.confirmed.policyRev, Cutoff: daysAgo(60), Since: start.UnixMilli()}))
+	require.True(t, m.replaceSizeCutoff(t.Context(), 0, &sharedCutoff{PolicyRev: m.established.policyRev, Cutoff: daysAgo(60), Since: start.UnixMilli()}))
 	_, maxT, ok := m.IncompletePeriod()
 	require.True(t, ok, "no leader has applied the cutoff yet")
 	require.Equal(t, daysAgo(60)-1, maxT)

@@ -27,6 +27,9 @@ type Env struct {
 	Shards  Shards
 	Records Records
 
+	// Attended reports that an operator can confirm the deletion of samples that have become overdue during a downtime.
+	Attended bool
+
 	Holds             func(shard int) bool                             // whether the replica is complete
 	LocalReader       func(shard int) model.Reader                     // of the local replica
 	ChangeUrgently    func(context.Context, *model.RecordChange) error // also in read-only mode
@@ -69,13 +72,15 @@ type Manager struct {
 	report   atomic.Pointer[Report]
 	awaited  atomic.Pointer[[]sizedBlock] // see SizeLimitUnblocked
 	cache    atomic.Pointer[policyRecord]
-	withheld atomic.Pointer[Withheld] // nil: the recorded policy is in effect
+	withheld atomic.Pointer[Withheld] // nil: nothing waits for a confirmation
 	warnings atomic.Pointer[Warnings]
-	counted  []bool // heldShards when withheld was counted; nil if the count must be repeated
 	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
 
-	periods   atomic.Pointer[map[periodKind]period] // the running grace periods; nil until the first updatePolicy
-	confirmed establishedPolicy
+	// acceptsExpired is set while the recorded policy may keep, or be changed to keep, samples that it would reject.
+	acceptsExpired atomic.Bool
+
+	established             establishedPolicy
+	lastChange, lastOverdue assessment
 }
 
 // establishedPolicy is what the last successful updatePolicy has established.
@@ -88,7 +93,10 @@ type establishedPolicy struct {
 func New(env *Env, s Settings, empty bool) *Manager {
 	m := &Manager{env: env}
 	m.settings.Store(&s)
-	m.report.Store(&Report{Settings: s.id(), New: empty, Confirms: true})
+
+	report := &Report{New: empty}
+	report.setSettings(s.id(), empty)
+	m.report.Store(report)
 	return m
 }
 
@@ -96,12 +104,12 @@ func New(env *Env, s Settings, empty bool) *Manager {
 // first Examine may have to count samples, which can be slow.
 func (m *Manager) Start() (slow bool) {
 	record := m.recordedPolicy()
-	wanted, now := record.policy.with(m.Settings()), m.env.Ages.Now(m.env.Clock.Now())
-	slow = m.mayNeedGrace(record.policy, wanted, now) || m.shrinksAbruptly(record.policy, wanted)
-	if slow || record.exists && wanted.id != record.policy.id {
-		m.withheld.Store(&Withheld{})
-	}
-	return slow
+	wanted := record.policy.with(m.Settings())
+	now := m.env.Ages.Now(m.env.Clock.Now())
+
+	overdue := m.mayBeOverdue(record.policy, now)
+	m.acceptsExpired.Store(overdue || record.exists && wanted.id != record.policy.id)
+	return overdue || m.mayRemoveSamples(record.policy, wanted, now)
 }
 
 // Settings returns this node's settings. The caller must not modify the rules.
@@ -109,12 +117,13 @@ func (m *Manager) Settings() Settings { return *m.settings.Load() }
 
 // SetSettings replaces this node's settings, and reports whether they have changed.
 func (m *Manager) SetSettings(s Settings) (changed bool) {
-	if s.id() == m.Report().Settings {
+	if s.id() == m.Settings().id() {
 		return false
 	}
 	m.settings.Store(&s)
 	m.updateReport(func(r *Report) {
-		*r = Report{Settings: s.id(), New: r.New, Bytes: r.Bytes, Starts: r.Starts, Confirms: true}
+		*r = Report{New: r.New, Overdue: r.Overdue, Bytes: r.Bytes, DiskLimit: r.DiskLimit, Starts: r.Starts}
+		r.setSettings(s.id(), r.New)
 	})
 	return true
 }
@@ -128,7 +137,7 @@ func (m *Manager) updateReport(change func(*Report)) {
 	m.report.Store(&report)
 }
 
-// Withheld returns the change that is in its grace period, or nil.
+// Withheld returns the deletion that waits for a confirmation, or nil.
 func (m *Manager) Withheld() *Withheld { return m.withheld.Load() }
 
 // Examine updates the recorded policy, but deletes nothing. now is the result of Now.
@@ -140,7 +149,7 @@ func (m *Manager) Examine(ctx context.Context, now time.Time) error {
 // LimitWrites makes lim reject the samples that have expired when this node's clock reads now.
 func (m *Manager) LimitWrites(lim *shard.Limits, now time.Time) {
 	switch p := m.Policy(); {
-	case m.Withheld() != nil:
+	case m.acceptsExpired.Load():
 	case len(p.rules) > 0:
 		lim.SetRules(p.exact(m.env.Ages.Now(now)))
 	case p.fallback > 0:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,7 +76,7 @@ func effectsOf(ctx context.Context, r model.Reader, p *Policy, cs shard.Cutoffs,
 			e.Series, e.Samples, err = countBefore(ctx, r, cs, i)
 		}
 		if err == nil && i < len(downsampling) {
-			e.Downsampled, err = countRaw(ctx, r, downsampling, i, e.Cutoff, nil)
+			e.Downsampled, err = countRaw(ctx, r, downsampling, i, e.Cutoff)
 		}
 		if err != nil {
 			return nil, err
@@ -98,8 +99,7 @@ func countBefore(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int) (
 func countWithin(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, within span) (series int, samples int64, err error) {
 	var c model.Columns
 	err = eachSeriesOfRule(ctx, r, cs, i, within, func(s model.Series) error {
-		err := readCounts(ctx, &c, s, within.minT, within.maxT)
-		n := int64(len(c.Hist)) + c.Floats(0)
+		n, err := countSamples(ctx, &c, s, within)
 		samples += n
 		if n > 0 {
 			series++
@@ -109,12 +109,32 @@ func countWithin(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, w
 	return series, samples, err
 }
 
+// countSamples counts the samples of a series in a time range, up to whose end it was selected. c is a buffer.
+func countSamples(ctx context.Context, c *model.Columns, s model.Series, within span) (int64, error) {
+	if within.minT > within.maxT {
+		return 0, nil
+	}
+	if err := readCounts(ctx, c, s, within); err != nil {
+		return 0, err
+	}
+
+	first, _ := slices.BinarySearch(c.T, within.minT)
+	samples := c.Floats(first)
+	for _, h := range c.Hist {
+		if h.T >= within.minT {
+			samples++
+		}
+	}
+	return samples, nil
+}
+
 // readCounts reads as little of a series as is needed to count its samples in a time range.
-func readCounts(ctx context.Context, c *model.Columns, s model.Series, minT, maxT int64) error {
+func readCounts(ctx context.Context, c *model.Columns, s model.Series, within span) error {
 	c.Reset()
 	c.Context = model.OmitNothing(ctx) // an outage of the object store must not hide samples that would be lost
 	if w, ok := s.(model.WindowedSeries); ok {
-		return w.ReadWindows(c, &model.Windows{First: maxT, Width: maxT - minT + 1, Count: 1, Need: model.NeedEnds})
+		width := within.maxT - max(within.minT, -maxTime) + 1
+		return w.ReadWindows(c, &model.Windows{First: within.maxT, Width: width, Count: 1, Need: model.NeedEnds})
 	}
 	return s.Read(c)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -20,13 +19,9 @@ import (
 const (
 	PolicyPrefix = "retention-policy/"
 	PolicyKey    = PolicyPrefix + "00"
-	GraceKey     = "retention/grace"
 )
 
-var (
-	policyTable = recordtable.Raw[[]byte](PolicyPrefix)
-	graceTable  = recordtable.JSON[gracePeriod](GraceKey)
-)
+var policyTable = recordtable.Raw[[]byte](PolicyPrefix)
 
 type storedPolicy struct {
 	Retention time.Duration `json:"retention"` // nanoseconds, like all durations; negative: forever
@@ -142,10 +137,9 @@ func (m *Manager) firstPolicy(peers map[string]*Report, now time.Time) *Policy {
 	return inferPolicy(cutoffs, downsampled, own, now, m.env.Ages.Latest())
 }
 
-// updatePolicy brings the records up to date with the settings of the members. It returns the policy by
-// which samples may be deleted now, and whether only its size limit applies because of a pending change.
-// The policy is nil if none is recorded.
-func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, withheld bool, _ error) {
+// updatePolicy brings the records up to date with the settings of the members. It returns the policy in effect, which
+// is nil if none is recorded, and whether only its size limit applies because overdue samples await a confirmation.
+func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, overdue bool, _ error) {
 	peers, err := m.peerReports(ctx, false)
 	if err == nil && !m.recordedPolicy().exists {
 		peers, err = m.peerReports(ctx, true)
@@ -153,56 +147,56 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 	if err != nil {
 		return nil, false, err
 	}
-	record, graceRecord := m.recordedPolicy(), m.env.Records.Record(GraceKey)
-	// Nodes that distrust the clock differ in now, so the grace period uses the time of the cluster.
-	in := &policyInput{recorded: record.policy, own: m.Settings(), peers: peers, now: m.env.Ages.Latest(), full: m.env.ReadOnly(),
-		abrupt: func(from, to *Policy) bool { return m.needsGrace(ctx, from, to, now) }}
-	if json.Unmarshal(graceRecord.Value, &in.grace) != nil {
-		in.grace = gracePeriod{}
-	}
+
+	record := m.recordedPolicy()
+	recorded := record.policy
 	if !record.exists {
-		if in.recorded = m.firstPolicy(peers, now); in.recorded == nil {
+		recorded = m.firstPolicy(peers, now)
+		if recorded == nil {
 			return nil, false, nil
 		}
 	}
-	in.recorded = m.followDisks(in.recorded, !record.exists, peers)
-	held := m.heldShards() // A replica that arrives during catchUp may not be up to date.
-	catchUp := sync.OnceValue(func() error { _, err := m.peerReports(ctx, true); return err })
-	// After a restart, the samples that a change would delete may still be in the log. A full disk has no grace period.
-	if a := compareSettings(in.recorded, in.own, peers); a.agreed() && !in.full && in.grace.Policy != a.wanted.id && !a.wanted.keepsAllOf(a.extended) {
-		in.behind = catchUp() != nil
-	}
+	recorded = m.followDisks(recorded, !record.exists, peers)
+
+	in := &policyInput{agreement: compareSettings(recorded, m.Settings(), peers), peers: peers}
+	in.change, in.behind = m.assessChange(ctx, &in.agreement, now)
 	d := decidePolicy(in)
-	if err := m.recordDecision(ctx, &d, record, in.grace, graceRecord.Rev); err != nil {
+	if err := m.recordDecision(ctx, &d, record); err != nil {
 		return nil, false, err
 	}
-	if err := m.updateSuspension(ctx, record.policy.bytes, d.policy.bytes, peers); err != nil {
+	if err := m.updateSuspension(ctx, d.policy.bytes, peers); err != nil {
 		return nil, false, err
 	}
-	m.confirm(d.policy, peers)
+	m.establish(d.policy, peers)
+
+	backlog := m.assessOverdue(ctx, d.policy, now)
+	m.acceptsExpired.Store(backlog.large)
 	m.updateReport(func(r *Report) {
+		r.setSettings(m.Settings().id(), !d.reduces() || d.harmless == d.wanted.id)
 		r.Harmless = d.harmless
+		r.Share = in.change.share
+		r.Overdue = backlog.large
 		r.New = false
 		r.Bytes = m.RetainedBytes()
 		r.Starts = m.localStarts()
 	})
+
 	m.recordCutoffs(ctx, d.policy, peers)
-	m.notePeriods(ctx, &d)
-	m.reportGrace(ctx, &d, now, held, catchUp)
+	m.reportWithheld(&d, in.change, backlog)
 	m.reportWarnings(&d)
-	return d.policy, d.pending != nil, nil
+	return d.policy, backlog.large, nil
 }
 
-// confirm notes the revision of a policy that has been recorded, and the sizes that the other members have reported.
-func (m *Manager) confirm(p *Policy, peers map[string]*Report) {
-	m.confirmed = establishedPolicy{}
+// establish notes the revision of a policy that has been recorded, and the sizes that the other members have reported.
+func (m *Manager) establish(p *Policy, peers map[string]*Report) {
+	m.established = establishedPolicy{}
 	// If another node has changed the policy meanwhile, revision 0 makes every change of the shared cutoff fail.
 	if record := m.recordedPolicy(); record.policy.id == p.id {
-		m.confirmed.policyRev = record.first.Rev
+		m.established.policyRev = record.first.Rev
 	}
 	for _, r := range peers {
 		if r != nil {
-			m.confirmed.largestPeerBytes = max(m.confirmed.largestPeerBytes, r.Bytes)
+			m.established.largestPeerBytes = max(m.established.largestPeerBytes, r.Bytes)
 		}
 	}
 }
@@ -227,35 +221,34 @@ func policyChanges(p *Policy, oldParts int) (changes []model.Change, _ error) {
 	return changes, nil
 }
 
-// graceChange returns the change that records a grace period, or deletes the record for the zero value.
-func graceChange(g gracePeriod) model.Change {
-	if g == (gracePeriod{}) {
-		return model.Change{Key: GraceKey, Delete: true}
-	}
-	put, _ := graceTable.Put(GraceKey, g) // It has only numbers and strings.
-	return put
-}
-
-// recordDecision changes the records if they differ from a decision, in read-only mode too.
-func (m *Manager) recordDecision(ctx context.Context, d *policyDecision, old *policyRecord, oldGrace gracePeriod, graceRev uint64) error {
-	c := &model.RecordChange{Guards: []model.Guard{{Key: PolicyKey, Rev: old.first.Rev}, {Key: GraceKey, Rev: graceRev}}}
-	changed := !old.exists || d.policy.id != old.policy.id
-	if changed {
-		parts, err := policyChanges(d.policy, old.parts)
-		if err != nil {
-			return err
-		}
-		c.Changes = parts
-	}
-	if d.grace != oldGrace {
-		c.Changes = append(c.Changes, graceChange(d.grace))
-	}
-	if len(c.Changes) == 0 {
+// recordDecision changes the recorded policy if it differs from a decision.
+func (m *Manager) recordDecision(ctx context.Context, d *policyDecision, old *policyRecord) error {
+	if old.exists && d.policy.id == old.policy.id {
 		return nil
 	}
-	err := m.env.ChangeUrgently(ctx, c)
-	if err == nil && changed {
-		m.env.Logger.Info("recorded the retention policy", "policy", d.policy.String())
+	if d.share == 0 {
+		return m.recordPolicy(ctx, d.policy, old)
 	}
-	return err
+
+	unconfirmed, err := unconfirmedTable.Put(unconfirmedKey, m.unconfirmedShare()+d.share)
+	if err != nil {
+		return err
+	}
+	return m.recordPolicy(ctx, d.policy, old, unconfirmed)
+}
+
+// recordPolicy replaces the policy and makes further changes atomically, in read-only mode too. It fails with
+// model.ErrConflict if old is outdated.
+func (m *Manager) recordPolicy(ctx context.Context, p *Policy, old *policyRecord, more ...model.Change) error {
+	parts, err := policyChanges(p, old.parts)
+	if err != nil {
+		return err
+	}
+
+	change := &model.RecordChange{Guards: []model.Guard{{Key: PolicyKey, Rev: old.first.Rev}}, Changes: append(parts, more...)}
+	if err := m.env.ChangeUrgently(ctx, change); err != nil {
+		return err
+	}
+	m.env.Logger.Info("recorded the retention policy", "policy", p.String())
+	return nil
 }

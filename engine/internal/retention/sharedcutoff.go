@@ -55,7 +55,7 @@ func (m *Manager) agreeOnSizeCutoff(ctx context.Context, limit, required int64) 
 	}
 	now := m.env.Ages.Latest()
 	shared, rev := m.sharedCutoff()
-	inEffect := shared != nil && shared.PolicyRev == m.confirmed.policyRev
+	inEffect := shared != nil && shared.PolicyRev == m.established.policyRev
 	agreed := int64(math.MinInt64)
 	if inEffect && shared.Cutoff <= now.UnixMilli() { // A later cutoff would reject current writes.
 		agreed = shared.Cutoff
@@ -64,7 +64,7 @@ func (m *Manager) agreeOnSizeCutoff(ctx context.Context, limit, required int64) 
 	keepsOlder := func(s *shard.Shard) bool { return m.env.Holds(s.ID()) && s.Stats().Cut < required }
 	switch {
 	case required > agreed && slices.ContainsFunc(m.env.Shards.All(), keepsOlder):
-		next := &sharedCutoff{PolicyRev: m.confirmed.policyRev, Cutoff: required, Since: now.UnixMilli()}
+		next := &sharedCutoff{PolicyRev: m.established.policyRev, Cutoff: required, Since: now.UnixMilli()}
 		if m.replaceSizeCutoff(ctx, rev, next) {
 			return required
 		}
@@ -84,7 +84,7 @@ func (m *Manager) replaceSizeCutoff(ctx context.Context, rev uint64, next *share
 		change, err = sizeCutoffTable.Put(SizeCutoffKey, next)
 	}
 	if err == nil {
-		guards := []model.Guard{{Key: SizeCutoffKey, Rev: rev}, {Key: PolicyKey, Rev: m.confirmed.policyRev}}
+		guards := []model.Guard{{Key: SizeCutoffKey, Rev: rev}, {Key: PolicyKey, Rev: m.established.policyRev}}
 		err = m.env.ChangeUrgently(ctx, &model.RecordChange{Guards: guards, Changes: []model.Change{change}})
 	}
 	if err != nil {
@@ -95,5 +95,5 @@ func (m *Manager) replaceSizeCutoff(ctx context.Context, rev uint64, next *share
 
 // nearLimit reports whether this node or another reachable member uses more than 90% of a size limit.
 func (m *Manager) nearLimit(limit int64) bool {
-	return limit > 0 && max(m.RetainedBytes(), m.confirmed.largestPeerBytes) > limit-limit/10
+	return limit > 0 && max(m.RetainedBytes(), m.established.largestPeerBytes) > limit-limit/10
 }

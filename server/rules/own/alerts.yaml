@@ -438,8 +438,8 @@ groups:
       max without (condition, instance, node) (strandline_condition_active{condition="StrandlineRetentionReductionPending"} == 1)
     labels: {severity: critical}
     annotations:
-      summary: "The retention settings will delete or downsample much of the stored history within an hour."
-      description: "Either the settings have changed, or much data is overdue after downtime or a restore. To keep the data, increase retention, retention-bytes or the periods in retention-rules, and reload now. If the deletion is intended, run `strandline retention confirm`. The notifications in the web UI show the deadline. See `strandline manual retention`."
+      summary: "The retention settings would delete or downsample a large share of the samples, and wait for a confirmation."
+      description: "Either the settings have changed, or much data is overdue after downtime or a restore. To keep the data, increase retention, retention-bytes or the periods in retention-rules, and reload. If the deletion is intended, run `strandline retention confirm`. The disks can fill up until you do either. See `strandline manual retention`."
   - alert: StrandlineRuleEvaluationsMissed
     expr: >-
       sum without (rule_group) (rate(strandline_rule_group_iterations_missed_total[5m])) > 0

@@ -15,13 +15,13 @@ var tables = []declaration{
 	{"creation/defaults", backedUp, restored, mirroredAsState},
 	{"retention-policy/", backedUp, restored, notMirrored},
 	{"retention-cutoffs", backedUp, restored, notMirrored},
-	{"retention/grace", backedUp, notRestored, notMirrored},       // The period may have ended.
 	{"retention/downsampled", backedUp, notRestored, notMirrored}, // The nodes that have such data write it again.
 	{"retention/size-cutoff", backedUp, notRestored, notMirrored},
 	{"retention/size-limit-suspended", backedUp, notRestored, notMirrored}, // A restore writes a new one.
 	{"objects/restored", notBackedUp, notRestored, notMirrored},            // Likewise.
-	{"retention/confirmed-periods", backedUp, notRestored, notMirrored},
-	{"alerts/retention-confirmation", backedUp, restored, mirroredAsState}, // retention.PrepareRestore removes it.
+	{"retention/restored", backedUp, notRestored, notMirrored},             // Likewise.
+	{"retention/confirmed", backedUp, notRestored, notMirrored},            // The restore may be meant to undo the reduction.
+	{"retention/unconfirmed-share", backedUp, notRestored, notMirrored},
 
 	// The object store. A restored store must not claim the objects of the original.
 	{"objects/state", notBackedUp, notRestored, notMirrored},

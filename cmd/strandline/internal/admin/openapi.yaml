@@ -6,7 +6,7 @@ parameters:
   drained: {type: boolean, description: Plan to drain the node instead of adding it}
   force: {type: boolean, description: Remove a permanently lost node and discard its replicas}
   from: {type: string, description: Node that has the replica}
-  id: {type: string, description: "ID of the reduction to confirm, from a request without this parameter; if omitted, nothing is confirmed"}
+  id: {type: string, description: "ID of the reduction to apply, from a request without this parameter; if omitted, nothing changes"}
   level: {type: integer, description: "Feature level; if omitted, the maximum that the server supports"}
   name: {type: string, description: Name of the backup}
   node: {type: string, description: Node name}

@@ -10,6 +10,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
@@ -31,7 +32,7 @@ func RetentionSettings(c config.RetentionSettings) engine.RetentionSettings {
 // ConfirmRetentionPath is the route that confirms a reduction of the retention.
 const ConfirmRetentionPath = "/api/v1/admin/retention/confirm"
 
-var errOtherReduction = errors.New("the retention settings or the policy in effect have changed since this ID was returned, or differ between nodes; " +
+var errOtherReduction = errors.New("the retention settings or the policy in effect have changed since this ID was returned; " +
 	"nothing was confirmed, so review the change again")
 
 // proposedRetention returns the settings that this node would have after the proposal in a request.
@@ -65,18 +66,12 @@ func proposedRetention(current *config.Config, params api.Params) (s config.Rete
 	return s, warnings, nil
 }
 
-// confirmRetention describes the reduction that the configured or the proposed settings cause, and confirms it if the
-// request has its ID.
+// confirmRetention describes the reduction that waits for a confirmation, and applies it if the request has its ID.
 func (s *Service) confirmRetention(ctx context.Context, p api.Params) (any, error) {
-	settings, _, err := proposedRetention(s.Settings(), p)
-	if err != nil {
-		return nil, err
-	}
-
-	reduction, err := s.DB.ConfirmRetention(ctx, RetentionSettings(settings), p.Get("id"))
+	reduction, err := s.DB.ConfirmReduction(ctx, p.Get("id"))
 	switch {
-	case errors.Is(err, engine.ErrBadRule):
-		return nil, api.BadParam("rules", err)
+	case errors.Is(err, engine.ErrRetentionNotAgreed):
+		return nil, &query.Error{Kind: query.BadData, Err: err}
 	case errors.Is(err, model.ErrConflict):
 		return nil, api.BadParam("id", errOtherReduction)
 	}

@@ -67,9 +67,9 @@ func (s *Service) storageRoutes() []api.Route {
 		},
 		{
 			Methods: []string{"POST"}, Path: ConfirmRetentionPath,
-			Summary: "Describe a reduction of the retention, or confirm that it is intended so that it raises no alert",
+			Summary: "Describe the reduction of the retention that waits for a confirmation, or apply it",
 			Role:    auth.Admin, Group: "admin",
-			Params: "retention rules bytes config id", Strict: true,
+			Params: "id", Strict: true,
 			Response: api.Schema{Name: "RetentionReduction", Value: engine.RetentionReduction{}},
 			Data:     s.confirmRetention,
 		},

@@ -116,8 +116,8 @@ func writeStore(t *testing.T, dir string) {
 	raw := blockSamples(db)
 
 	require.NoError(t, db.Maintain(t.Context()))
-	c.Advance(time.Hour + time.Minute) // the grace period of the rule
-	for range 4 {                      // A compaction uses a cutoff only after a flush.
+	c.Advance(time.Hour + time.Minute)
+	for range 4 { // A compaction uses a cutoff only after a flush.
 		require.NoError(t, errors.Join(db.Maintain(t.Context()), db.Flush(t.Context())))
 	}
 	require.Less(t, blockSamples(db), raw, "samples are downsampled")

@@ -29,16 +29,15 @@ import (
 // needsNoPerson has the only conditions that may lack an alert, with the reason.
 func needsNoPerson() map[*Condition]string {
 	return map[*Condition]string{
-		Isolated:                    "it is requested by a setting, and disables alerts",
-		ObjectTierTurnedOff:         "the download ends automatically",
-		RemoteWriteWithheld:         "imports are withheld by design",
-		RetentionReductionConfirmed: "an admin has confirmed the deletion",
-		RetentionNotSet:             "the recorded value stays in effect, so nothing changes",
-		ScrapeConfigsIgnored:        "the roles of earlier releases lack the permission, and an upgrade must not page",
-		SelfAlertsNotSet:            "no built-in alert is evaluated",
-		SettingIgnored:              "an unchanged prometheus.yml has such sections during a migration",
-		TargetsScrapedTwice:         "jobs can keep different series of one endpoint",
-		TeamScopesAmbiguous:         "teams can share series on purpose",
+		Isolated:             "it is requested by a setting, and disables alerts",
+		ObjectTierTurnedOff:  "the download ends automatically",
+		RemoteWriteWithheld:  "imports are withheld by design",
+		RetentionNotSet:      "the recorded value stays in effect, so nothing changes",
+		ScrapeConfigsIgnored: "the roles of earlier releases lack the permission, and an upgrade must not page",
+		SelfAlertsNotSet:     "no built-in alert is evaluated",
+		SettingIgnored:       "an unchanged prometheus.yml has such sections during a migration",
+		TargetsScrapedTwice:  "jobs can keep different series of one endpoint",
+		TeamScopesAmbiguous:  "teams can share series on purpose",
 	}
 }
 

@@ -78,20 +78,13 @@ var (
 		remedy:   "Find the cause in the server log, and raise the memory limit if the server was OOM-killed. A clean restart retries the job immediately.",
 	})
 
-	// This does not wait, because the grace period has already begun.
+	// This does not wait, because the reduction may be the remedy for a full disk.
 	RetentionReductionPending = declare(Condition{
 		name:     "StrandlineRetentionReductionPending",
 		severity: critical,
 		scope:    perCluster,
-		summary:  "The retention settings will delete or downsample much of the stored history within an hour.",
-		remedy:   "Either the settings have changed, or much data is overdue after downtime or a restore. To keep the data, increase retention, retention-bytes or the periods in retention-rules, and reload now. If the deletion is intended, run `strandline retention confirm`. The notifications in the web UI show the deadline. See `strandline manual retention`.",
-	})
-
-	RetentionReductionConfirmed = declare(Condition{
-		name:     "StrandlineRetentionReductionConfirmed",
-		severity: notice,
-		summary:  "The retention settings will delete or downsample much of the stored history, and an admin has confirmed that.",
-		remedy:   "To keep the data, restore the previous settings and reload before the deadline.",
+		summary:  "The retention settings would delete or downsample a large share of the samples, and wait for a confirmation.",
+		remedy:   "Either the settings have changed, or much data is overdue after downtime or a restore. To keep the data, increase retention, retention-bytes or the periods in retention-rules, and reload. If the deletion is intended, run `strandline retention confirm`. The disks can fill up until you do either. See `strandline manual retention`.",
 	})
 
 	RetentionNotApplied = declare(Condition{

@@ -59,7 +59,7 @@ func (c *downsamplingCheck) observe(key []byte, floatTimes []int64) {
 		return
 	}
 	c.warned = true
-	fmt.Fprintf(c.out, "warning: the server's retention rule %s permanently downsamples imported samples older than %s, without a grace period; "+
+	fmt.Fprintf(c.out, "warning: the server's retention rule %s permanently downsamples imported samples older than %s, without a confirmation; "+
 		"to keep them raw until the import is complete and verified, remove downsample-after from the rule, reload the server, and import all samples again\n",
 		c.rules[i].Selector(), commonmodel.Duration(c.rules[i].DownsampleAfter))
 }

@@ -2,7 +2,6 @@ package wiring
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
@@ -16,41 +15,37 @@ func retentionProblems(db *engine.DB, stats *engine.Stats) (list []condition.Pro
 			list = append(list, c.Problem(text, time.Now()))
 		}
 	}
-	unset, blocked, deleting := db.RetentionWarningsByKind()
+	unset, blocked := db.RetentionWarningsByKind()
 	add(condition.RetentionNotSet, unset...)
 	add(condition.RetentionNotApplied, blocked...)
-	switch w := stats.Withheld; {
-	case w == nil && stats.RulesPending && len(list)+len(deleting) == 0:
-		add(condition.RetentionNotApplied, "The retention rules in effect differ from this node's retention-rules. Check that all nodes are upgraded and have the same rules.")
-	case w != nil && !w.Until.IsZero():
-		deleting = append(slices.Clip(deleting), graceNotification(w, stats.RulesPending || len(db.Retention().Rules) > 0))
-	}
 
-	for _, text := range deleting {
-		if db.RetentionConfirmed() {
-			add(condition.RetentionReductionConfirmed, text+" An admin has confirmed that this is intended.")
-		} else {
-			add(condition.RetentionReductionPending, text+" If this is intended, run `strandline retention confirm`.")
-		}
+	switch {
+	case stats.Withheld != nil:
+		add(condition.RetentionReductionPending, withheldNotification(stats.Withheld))
+	case stats.RulesPending && len(list) == 0:
+		add(condition.RetentionNotApplied, "The retention rules in effect differ from this node's retention-rules. Check that all nodes are upgraded and have the same rules.")
 	}
 	return list
 }
 
-// graceNotification names the setting that stops a change in its grace period.
-func graceNotification(w *engine.Withheld, rules bool) string {
-	at := w.Until.UTC().Format(time.RFC3339)
-	if w.NodeDown {
-		at += ", or as soon as every node is running after that time"
+// withheldNotification describes a deletion that waits for a confirmation, and how to cancel or confirm it.
+func withheldNotification(w *engine.Withheld) string {
+	const confirm = " If the deletion is intended, run `strandline retention confirm`."
+	if w.Overdue && !w.Incomplete {
+		return fmt.Sprintf("At least %d samples on this node are overdue for deletion or downsampling after a restore, a downtime or a jump of the clock, "+
+			"so no samples expire by age. To keep them, correct the clock, or set a longer retention and reload.", w.Samples) + confirm
 	}
+
+	var effect string
 	switch {
 	case w.Incomplete:
-		return fmt.Sprintf("The retention settings will delete or downsample an unknown number of samples on this node at %s. To keep them, restore the previous retention settings and reload. The server log shows why they could not be counted.", at)
+		effect = "delete or downsample an unknown number of samples on this node; the server log shows why they could not be counted"
 	case w.OverLimit:
-		return fmt.Sprintf("The retention settings will delete or downsample %d samples on this node at %s, including the oldest ones because a node exceeds retention-bytes. To keep them, restore the previous retention, retention-rules and retention-bytes and reload.", w.Samples, at)
-	case w.Downsampled > 0 && w.Downsampled == w.Samples:
-		return fmt.Sprintf("The retention rules will downsample %d samples on this node at %s. To keep them, remove or increase downsample-after in retention-rules and reload.", w.Samples, at)
-	case rules:
-		return fmt.Sprintf("The retention settings will delete or downsample %d samples on this node at %s. To keep them, restore the previous retention and retention-rules and reload.", w.Samples, at)
+		effect = fmt.Sprintf("delete or downsample about %d samples on this node, including the oldest ones because a node exceeds retention-bytes", w.Samples)
+	case w.Downsampled == 0:
+		effect = fmt.Sprintf("delete %d samples on this node", w.Samples)
+	default:
+		effect = fmt.Sprintf("delete %d and downsample %d samples on this node", w.Samples-w.Downsampled, w.Downsampled)
 	}
-	return fmt.Sprintf("The retention is much shorter than the age of the stored data: %d samples on this node will be deleted at %s. To keep them, set a longer retention and reload.", w.Samples, at)
+	return "The retention settings are not in effect, because they would " + effect + ". To keep the samples, restore the previous settings and reload." + confirm
 }

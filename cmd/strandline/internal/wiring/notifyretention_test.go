@@ -8,11 +8,16 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-func TestGraceNotificationNamesTheSetting(t *testing.T) {
-	require.Contains(t, graceNotification(&engine.Withheld{Incomplete: true}, false), "an unknown number of samples")
-	require.Contains(t, graceNotification(&engine.Withheld{Samples: 5, Downsampled: 5}, true), "remove or increase downsample-after")
-	require.Contains(t, graceNotification(&engine.Withheld{Samples: 5, Downsampled: 2}, true), "restore the previous retention and retention-rules")
-	require.Contains(t, graceNotification(&engine.Withheld{Samples: 5}, false), "set a longer retention")
-	require.Contains(t, graceNotification(&engine.Withheld{Samples: 5, OverLimit: true}, false), "exceeds retention-bytes")
-	require.Contains(t, graceNotification(&engine.Withheld{Samples: 5, NodeDown: true}, false), "as soon as every node is running")
+func TestWithheldNotificationNamesTheEffect(t *testing.T) {
+	for want, w := range map[string]engine.Withheld{
+		"an unknown number of samples":      {Incomplete: true},
+		"delete 3 and downsample 2 samples": {Samples: 5, Downsampled: 2},
+		"delete 5 samples":                  {Samples: 5},
+		"exceeds retention-bytes":           {Samples: 5, OverLimit: true},
+		"no samples expire by age":          {Samples: 5, Overdue: true},
+	} {
+		text := withheldNotification(&w)
+		require.Contains(t, text, want)
+		require.Contains(t, text, "`strandline retention confirm`")
+	}
 }

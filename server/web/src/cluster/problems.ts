@@ -9,7 +9,7 @@ import { lacksQuorum, moveError, type Node, type Problem, type Status } from './
 export interface Health {
   readOnly: ReadonlyMap<string, number>
   corrupt: ReadonlyMap<string, number> // blocks
-  withheld: ReadonlyMap<string, number> // samples that a shortened retention is about to delete; replicas report the same samples
+  withheld: ReadonlyMap<string, number> // samples whose deletion waits for a confirmation; replicas report the same samples
   backupSucceeded: ReadonlyMap<string, number> // 0 if the last scheduled backup failed
   corruptWAL: ReadonlyMap<string, number>
   objectStore: ObjectStoreHealth
@@ -146,7 +146,7 @@ function serverProblems({ readOnly, corrupt, withheld, quotas, free, full, reloa
     })
   }
   const expiring = Math.max(0, ...withheld.values())
-  if (expiring > 0) found.push({ what: `The retention period or a retention rule is much shorter than the stored history. ${plural(expiring, 'sample')} will be deleted within an hour.`, remedy: 'To keep the data, restore the previous retention and retention-rules on every node.', manual: manualLink('retention', 'grace-period') })
+  if (expiring > 0) found.push({ what: `The retention settings would delete or downsample ${plural(expiring, 'sample')}, and wait for a confirmation.`, remedy: 'To keep the data, set a longer retention on every node. To delete it, run strandline retention confirm.', manual: manualLink('retention', 'confirming-a-reduction') })
   for (const [node, left] of full) {
     if (left < diskWarningTime && !readOnly.get(node)) found.push({ what: `The disk${at(node)} will be full in about ${span(left)} at the growth rate of the last 24 hours (${short(free.get(node) ?? null, 'bytes')} free).`, remedy: 'Add disk space or shorten the retention period.' })
   }

@@ -30,7 +30,7 @@ test.each([
   ['corrupt', 'Some data is corrupt'],
   ['corruptWAL', 'Some samples may be lost'],
   ['readOnly', 'Writes are rejected'],
-  ['withheld', 'Data is about to be deleted'],
+  ['withheld', 'A deletion waits for confirmation'],
 ])('a standalone server reports %s', (gauge, headline) => {
   expect(judge({ health: { ...health, [gauge]: new Map([['', 1]]) } })).toMatchObject({ state: 'failing', headline })
 })

@@ -35,7 +35,7 @@ export function safetyOf(evidence: Evidence): Safety {
   if (checks === 'failed') return { state: 'unknown', headline: 'The state of the data is unknown', detail: 'The health checks have failed.' }
 
   if (affectedNodes(health.withheld).length > 0) {
-    return { state: 'failing', headline: 'Data is about to be deleted', detail: 'The retention is much shorter than the stored history.' }
+    return { state: 'failing', headline: 'A deletion waits for confirmation', detail: 'The retention settings would delete a large share of the samples.' }
   }
 
   const found = status ? clusterSafety(status, evidence) : standaloneSafety(evidence)
