@@ -110,13 +110,11 @@ func (r *Replicas) SuspendSizeLimit() error {
 // The caller must not modify the rules.
 func (db *DB) Retention() RetentionSettings { return db.retention.Policy().Settings() }
 
-// HasHadRetentionRules reports whether any retention rule has ever been in effect in a shard of this node. The rules
-// themselves are forgotten once their samples have been removed.
+// AppliedRetentionRules returns the lists of retention rules that are or were in effect, each with the cutoffs up to which it
+// has removed samples. A cutoff that applied to all series alike is math.MinInt64. The caller must not modify the lists.
 //
 // Server only.
-func (db *DB) HasHadRetentionRules() bool {
-	return slices.ContainsFunc(db.shards(), (*shard.Shard).HasHadRetentionRules)
-}
+func (db *DB) AppliedRetentionRules() []shard.Cutoffs { return db.retention.AppliedRules() }
 
 // RetentionWarnings describes, as of the last maintenance run, the settings that are missing or not in
 // effect. Each warning says what to do. The caller must not modify them.

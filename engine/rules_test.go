@@ -476,26 +476,28 @@ func ruleList(rules ...model.RetentionRule) []model.RetentionRule {
 	return append([]model.RetentionRule{}, rules...)
 }
 
-func TestHasHadRetentionRulesOutlastsTheRules(t *testing.T) {
+func TestAppliedRulesOutlastTheRules(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
-	check := func(want bool, when string) {
-		t.Helper()
-		if got := w.HasHadRetentionRules(); got != want {
-			t.Fatalf("HasHadRetentionRules() = %v %s", got, when)
+	removedBefore := func(series string) int64 {
+		cutoff := int64(math.MinInt64)
+		for _, rules := range w.AppliedRetentionRules() {
+			cutoff = max(cutoff, rules.Of(model.AppendKey(nil, classLabels(series))))
 		}
+		return cutoff
 	}
 	w.fill(10)
-	w.after(25 * time.Hour)
-	check(false, "without rules")
-
 	w.set(keepRule("a", 5*oneDay))
 	w.confirm()
-	w.has(4, 10, 10)
-	w.set()
-	check(true, "after the rule was removed")
+	w.has(5, 10, 10)
+	want := w.clock.Now().Add(-5 * oneDay).Truncate(time.Hour).UnixMilli()
 
-	w.flush()
-	w.after(time.Hour)
-	w.restart()
-	check(true, "after a restart")
+	for name, rules := range map[string][]model.RetentionRule{"lengthened": {keepRule("a", 20*oneDay)}, "removed": nil} {
+		w.set(rules...)
+		w.flush()
+		w.after(time.Hour)
+		w.restart(rules...)
+		if a, b := removedBefore("a"), removedBefore("b"); a != want || b != math.MinInt64 {
+			t.Errorf("rule %s: samples were removed before %d and %d, want %d and none", name, a, b, want)
+		}
+	}
 }

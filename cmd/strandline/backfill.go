@@ -44,8 +44,8 @@ read. Results that are already stored are kept, so the command can be repeated. 
 unless the result is complete. Interrupting the command cancels the backfill.
 
 With --recompute, the stored results of the selected rules are replaced. Those that cannot be recomputed are kept
-and reported. Add --dry-run to see them first. Results whose input was partly deleted are also kept, unless you
-add --ignore-deletions.`,
+and reported. Add --dry-run to see them first. Results whose input was partly deleted, or removed by a former
+retention rule, are also kept, unless you add --ignore-deletions.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runBackfill(cmd, &f) },
 	}
@@ -62,7 +62,7 @@ add --ignore-deletions.`,
 	fl.StringVar(&f.end, "end", "0s", "end time, in the same formats")
 	fl.BoolVar(&f.request.Recompute, "recompute", false, "replace stored results with those of the current rule, and keep those that cannot be recomputed")
 	fl.BoolVar(&f.request.DryRun, "dry-run", false, "with --recompute, report the results that cannot be recomputed, and write nothing")
-	fl.BoolVar(&f.request.IgnoreDeletions, "ignore-deletions", false, "with --recompute, also replace the results whose input was partly deleted, using the remaining samples")
+	fl.BoolVar(&f.request.IgnoreDeletions, "ignore-deletions", false, "with --recompute, also replace the results whose input was partly deleted or removed by a former retention rule, using the remaining samples")
 	cmd.MarkFlagsOneRequired("rule", "group", "slo")
 	return cmd
 }

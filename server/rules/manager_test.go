@@ -48,6 +48,7 @@ type process struct {
 	starting                         atomic.Bool // Options.Starting
 	skipped                          atomic.Pointer[[]labels.Labels]
 	repairWindow                     *time.Duration // see withRepair
+	removedByRulesBefore             atomic.Int64
 	backfills                        *Backfills
 	mu                               struct {
 		sync.Mutex

@@ -42,7 +42,8 @@ func (p *process) newManager(o *Options) (*Manager, error) {
 		return nil, err
 	}
 	b := NewBackfills(NewCatalog(m, CatalogOptions{Store: p.store}), BackfillOptions{Engine: p.engine, Reader: p.data,
-		ExpiredBefore: func([]*labels.Matcher) int64 { return math.MinInt64 }, StoredKey: func(key []byte) []byte { return key }})
+		RemovedByRulesBefore: func([]*labels.Matcher) int64 { return p.removedByRulesBefore.Load() },
+		ExpiredBefore:        func([]*labels.Matcher) int64 { return math.MinInt64 }, StoredKey: func(key []byte) []byte { return key }})
 	p.backfills = b
 	m.done.Go(func() {
 		<-m.ctx.Done()
@@ -189,7 +190,11 @@ func TestWhatIsRepaired(t *testing.T) {
 			p.until(backlog/2+5*time.Second, "a=1")
 			p.set(recording)
 		}},
-		"deleted input":   {window: time.Hour, deliver: deleteFirstHalf("up"), unchanged: 90, command: "00:14:59Z --ignore-deletions`"},
+		"deleted input": {window: time.Hour, deliver: deleteFirstHalf("up"), unchanged: 90, command: "00:14:59Z --ignore-deletions`"},
+		"input removed by a former retention rule": {window: time.Hour, unchanged: 90, command: "00:14:59Z`", deliver: func(p *process) {
+			p.removedByRulesBefore.Store(time.Now().Add(-backlog / 2).UnixMilli())
+			receive(p)
+		}},
 		"deleted results": {window: time.Hour, deliver: deleteFirstHalf("n"), unchanged: 60},
 	} {
 		t.Run(name, func(t *testing.T) {

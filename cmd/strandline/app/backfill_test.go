@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/server/config"
 )
 
@@ -37,8 +38,7 @@ func TestBackfillAppliesDrops(t *testing.T) {
 	require.Contains(t, backfill(4*time.Hour, 3*time.Hour), `"state":"partial","warnings":["the results of one are not stored because the metric is dropped`)
 }
 
-func TestRecomputeWarnsOfFormerRetentionRules(t *testing.T) {
-	const warning = "retention rules are or were in effect"
+func TestRecomputeKeepsResultsOfFormerRetentionRule(t *testing.T) {
 	dir := t.TempDir()
 	w := &teamIsolation{isolation: isolation{t: t}}
 	start := func(retentionRules string) (stop func() error) {
@@ -49,33 +49,39 @@ func TestRecomputeWarnsOfFormerRetentionRules(t *testing.T) {
 		w.url = "http://" + addr
 		return stop
 	}
-	backfill := func(rule, options string) (first, last string) {
-		request := strings.TrimSuffix(backfillRequest(rule, 30*time.Minute, 28*time.Minute), "}") + options + "}"
-		first = w.expect("", 202, "POST", "/api/v1/backfills", request)
-		path := "/api/v1/backfills/" + backfillID.FindStringSubmatch(first)[1]
-		return first, w.await("", path, func(text string) bool { return !strings.Contains(text, "running") })
+	const old, recent = 72 * time.Hour, 2 * time.Hour
+	backfill := func(rule string, age time.Duration, options string) string {
+		request := strings.TrimSuffix(backfillRequest(rule, age, age-2*time.Minute), "}") + options + "}"
+		path := "/api/v1/backfills/" + backfillID.FindStringSubmatch(w.expect("", 202, "POST", "/api/v1/backfills", request))[1]
+		return w.await("", path, func(text string) bool { return !strings.Contains(text, "running") })
 	}
-	requireNoWarning := func(rule, options string) {
-		_, status := backfill(rule, options)
-		require.Contains(t, status, `"state":"succeeded"`)
-		require.NotContains(t, status, warning)
+	oldTotal := func() string {
+		return w.expect("", 200, "GET", "/api/v1/query?query=min_over_time(total[1d]+offset+60h)", "")
 	}
 
 	stop := start("[]")
-	w.expect("", 202, "POST", "/config/v1/rules/ns", "{name: g, interval: 1m, rules: [{record: total, expr: sum(load)}, {record: one, expr: vector(1)}]}")
-	w.expect("", 204, "POST", "/api/v1/import", fmt.Sprintf("load 1 %d\n", time.Now().Add(-31*time.Minute).UnixMilli()))
-	requireNoWarning("total", `,"recompute":true`)
+	w.expect("", 202, "POST", "/config/v1/rules/ns", `{name: g, interval: 1m, rules: [{record: total, expr: sum(load)}, {record: prod, expr: 'sum(load{env="prod"})'}]}`)
+	for _, age := range []time.Duration{old, recent} {
+		at := time.Now().Add(-age - time.Minute).UnixMilli()
+		w.expect("", 204, "POST", "/api/v1/import", fmt.Sprintf("load{env=\"dev\"} 90 %d\nload{env=\"prod\"} 10 %d\n", at, at))
+	}
+	require.Contains(t, backfill("total", old, ""), `"state":"succeeded"`)
 	require.NoError(t, stop())
 
-	require.NoError(t, start(`[{match: '{env="dev"}', keep: 1d}]`)())
+	stop = start(`[{match: 'load{env="dev"}', keep: 1d}]`)
+	id := regexp.MustCompile(`"id":"(\w+)"`).FindStringSubmatch(w.expect("", 200, "POST", admin.ConfirmRetentionPath, ""))[1]
+	w.expect("", 200, "POST", admin.ConfirmRetentionPath+"?id="+id, "")
+	require.NoError(t, stop())
+
 	start("[]")
-	for _, options := range []string{`,"recompute":true,"dryRun":true`, `,"recompute":true`} {
-		first, last := backfill("total", options)
-		require.Contains(t, first, warning, "the status before the first write")
-		require.Contains(t, last, `"state":"succeeded","warnings":["`+warning)
-	}
-	requireNoWarning("total", "")
-	requireNoWarning("one", `,"recompute":true`)
+	const recompute = `,"recompute":true`
+	require.Regexp(t, `"state":"partial".*some results from \S+ to \S+ cannot be recomputed because a former retention rule.*\(2 kept`, backfill("total", old, recompute))
+	require.Contains(t, oldTotal(), `"100"`)
+
+	require.Contains(t, backfill("total", recent, recompute), `"state":"succeeded"`, "after the cutoff")
+	require.Contains(t, backfill("prod", old, recompute), `"state":"succeeded"`, "other series")
+	require.Contains(t, backfill("total", old, recompute+`,"ignoreDeletions":true`), `"state":"succeeded"`)
+	require.Contains(t, oldTotal(), `"10"`)
 }
 
 // checkBackfills requires that a backfill reads with the scope of the rule, and that only its team sees it.

@@ -138,7 +138,7 @@ func (e *environment) teamDiffers(team string) bool {
 }
 
 func (r *ruleFeature) start(s *services) error {
-	r.calls = []httpjson.CallHandler{handleCutoff(s.store), handleHadRetentionRules(s.store)}
+	r.calls = []httpjson.CallHandler{handleCutoff(s.store)}
 	s.Rules.API.NotEvaluated = standbyWarning
 	if s.env.cfg.Isolated {
 		s.Rules.API.NotEvaluated = config.IsolatedWarning

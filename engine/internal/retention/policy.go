@@ -113,6 +113,11 @@ func (m *Manager) RulesPending() bool {
 // ruleOps returns, by shard, the operations that bring the retention rules up to date in the shards
 // that this node leads. cut is the cutoff for all series.
 func (m *Manager) ruleOps(ctx context.Context, p *Policy, now time.Time, cut int64) map[int][]byte {
+	if err := m.recordFormerRules(ctx, p, now); err != nil {
+		m.warnUnlessConflict(ctx, "failed to record the previous retention rules; they stay in effect until this succeeds", err)
+		return nil
+	}
+
 	target, ops := p.target(now), map[int][]byte{}
 	for i, s := range m.env.Shards.All() {
 		if !m.env.Leads(i) {

@@ -15,6 +15,7 @@ var tables = []declaration{
 	{"creation/defaults", backedUp, restored, mirroredAsState},
 	{"retention-policy/", backedUp, restored, notMirrored},
 	{"retention-cutoffs", backedUp, restored, notMirrored},
+	{"retention-former-rules", backedUp, restored, notMirrored},
 	{"retention/downsampled", backedUp, notRestored, notMirrored}, // The nodes that have such data write it again.
 	{"retention/size-cutoff", backedUp, notRestored, notMirrored},
 	{"retention/size-limit-suspended", backedUp, notRestored, notMirrored}, // A restore writes a new one.

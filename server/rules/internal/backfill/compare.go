@@ -27,11 +27,7 @@ type storedResult struct {
 
 // recomputableFrom returns the time in milliseconds from which the backfill stores results of r whose input has not expired.
 func (s *Service) recomputableFrom(r *plannedRule) int64 {
-	from := r.from.UnixMilli()
-	for _, selector := range r.selectors {
-		from = max(from, s.ExpiredBefore(selector)+r.back.Milliseconds())
-	}
-	return from
+	return max(r.from.UnixMilli(), s.removedBefore(r)+r.back.Milliseconds())
 }
 
 // storedResults returns the samples of a series that can be compared with the results of r. Their times are sorted,

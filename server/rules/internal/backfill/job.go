@@ -70,7 +70,7 @@ func (j *job) run(ctx context.Context) {
 	case err != nil:
 		s.State = Failed
 		s.Error = fmt.Sprintf("%.2000v", err)
-	case slices.ContainsFunc(s.Warnings, makesPartial):
+	case len(s.Warnings) > 0:
 		s.State = Partial
 	default:
 		s.State = Succeeded
@@ -189,11 +189,9 @@ func (j *job) warn(kind, text string) {
 func (j *job) checkInputs() {
 	for _, g := range j.plan.groups {
 		for _, x := range g.rules {
-			for _, selector := range x.selectors {
-				if cutoff := j.ExpiredBefore(selector); x.from.Add(-x.back).UnixMilli() < cutoff && !j.recompute {
-					j.warn("retention", fmt.Sprintf("retention may have removed samples that %s reads, so its results before %s can be missing or inexact",
-						x.spec.Name, model.Moment(cutoff+x.back.Milliseconds())))
-				}
+			if cutoff := j.removedBefore(x); x.from.Add(-x.back).UnixMilli() < cutoff && !j.recompute {
+				j.warn("retention", fmt.Sprintf("retention may have removed samples that %s reads, so its results before %s can be missing or inexact",
+					x.spec.Name, model.Moment(cutoff+x.back.Milliseconds())))
 			}
 			if x.ahead > g.spec.Offset {
 				j.warn("future", x.spec.Name+" reads samples after its evaluation time, which live evaluation would not have seen")

@@ -21,6 +21,7 @@ const (
 	inputEstimated
 	inputMissing
 	inputDeleted
+	inputFormerlyExpired
 	orderDependent
 	notReturned
 	otherTimestamps
@@ -46,6 +47,8 @@ func (o obstacle) String() string {
 		return fmt.Sprintf("%.300s has no samples at that time, or none before the range that the rule reads", o.selector)
 	case inputDeleted:
 		return "samples that the rule may read were deleted; ignore deletions to use the remaining samples"
+	case inputFormerlyExpired:
+		return "a former retention rule may have removed samples that the rule reads; if you have imported them again, ignore deletions"
 	case orderDependent:
 		return "the rule reads its own output or that of a later rule"
 	case notReturned:
@@ -161,6 +164,22 @@ func (b *batch) findObstacles(ctx context.Context, r *plannedRule, notes Estimat
 		}
 	}
 	return obstacles, nil
+}
+
+// markFormerlyExpired sets the obstacles of the steps at which a rule may have read samples that a former retention rule has
+// removed. It keeps other obstacles, which include those of the current rules.
+func (b *batch) markFormerlyExpired(r *plannedRule, obstacles []obstacle) {
+	back := r.back
+	if b.repair != nil { // as in repairObstacles
+		back = min(back, maxExactRange)
+	}
+
+	cutoff := b.removedBefore(r)
+	for step := range obstacles {
+		if obstacles[step].reason == noObstacle && b.timeOf(step).Add(-back).UnixMilli() < cutoff {
+			obstacles[step] = obstacle{reason: inputFormerlyExpired}
+		}
+	}
 }
 
 // probe reports, by step, whether an expression has a result at the time shift before that step.

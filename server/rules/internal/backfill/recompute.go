@@ -93,6 +93,7 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 		return err
 	}
 	if !b.recompute.ignoreDeletions {
+		b.markFormerlyExpired(r, obstacles)
 		b.markDeleted(r, obstacles)
 	}
 	b.recompute.obstacles[r] = obstacles

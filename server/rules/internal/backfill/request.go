@@ -36,7 +36,7 @@ type Request struct {
 	DryRun bool `json:"dryRun,omitempty"`
 	// Definition, if set, must be the Status.Definition of the selected rules, such as that of a dry run.
 	Definition string `json:"definition,omitempty"`
-	// IgnoreDeletions also recomputes the results whose input may have been deleted.
+	// IgnoreDeletions also recomputes the results whose input may have been deleted, or removed by a former retention rule.
 	IgnoreDeletions bool `json:"ignoreDeletions,omitempty"`
 }
 

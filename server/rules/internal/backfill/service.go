@@ -19,7 +19,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Options configure a Service. All fields except LatestCutoff, HasHadRetentionRules and CheckNodes are required.
+// Options configure a Service. All fields except LatestCutoff, RemovedByRulesBefore and CheckNodes are required.
 type Options struct {
 	Engine *query.Engine
 	Reader model.Reader // for the results that are already stored
@@ -27,8 +27,8 @@ type Options struct {
 	ExpiredBefore func(selector []*labels.Matcher) int64
 	// LatestCutoff returns the latest retention cutoff of any shard in a cluster, in milliseconds. It must fail if that is unknown.
 	LatestCutoff func(context.Context) (int64, error)
-	// HasHadRetentionRules reports whether any retention rule has ever been in effect.
-	HasHadRetentionRules func(context.Context) bool
+	// RemovedByRulesBefore is like ExpiredBefore for the retention rules that are or were in effect.
+	RemovedByRulesBefore func(selector []*labels.Matcher) int64
 	// StoredKey returns the key under which the Appender stores a series, which differs if it drops labels.
 	StoredKey func(key []byte) []byte
 	// CheckNodes, if set, returns an error if a node runs a release that does not report which slots it has evaluated.
@@ -116,7 +116,6 @@ func (s *Service) Start(rc *fasthttp.RequestCtx) (*Status, error) {
 	if err != nil {
 		return nil, &query.Error{Kind: query.BadData, Err: fmt.Errorf("cannot start the backfill: %w", err)}
 	}
-	j.checkFormerRetention(s.ctx)
 
 	status := j.mu.status
 	if err := s.create(s.ctx, &status); err != nil {
@@ -172,6 +171,19 @@ func (s *Service) newJob(request context.Context, body []byte) (*job, error) {
 	}
 	j.checkInputs()
 	return j, nil
+}
+
+// removedBefore returns the time in milliseconds before which a current or former retention setting may have removed
+// samples that a rule reads.
+func (s *Service) removedBefore(r *plannedRule) int64 {
+	cutoff := int64(math.MinInt64)
+	for _, selector := range r.selectors {
+		cutoff = max(cutoff, s.ExpiredBefore(selector))
+		if s.RemovedByRulesBefore != nil {
+			cutoff = max(cutoff, s.RemovedByRulesBefore(selector))
+		}
+	}
+	return cutoff
 }
 
 // latestCutoff returns the result of LatestCutoff. Its errors are temporary.
