@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 func keepDays(days time.Duration) RetentionSettings {
@@ -97,6 +98,35 @@ func TestShareIsComputedPerRule(t *testing.T) {
 	require.Equal(t, &Withheld{Samples: 1}, w.Stats().Withheld)
 }
 
+func TestReductionOfSparseHistoryWaits(t *testing.T) {
+	w := newRuleWorld(t, 2*year)
+	w.fill(10)
+	require.True(t, w.write("a", year))
+	require.True(t, w.reload(keepDays(14)))
+	require.Equal(t, &Withheld{Samples: 1}, w.Stats().Withheld)
+}
+
+func TestRetentionOfMinutesWaitsOnNewServer(t *testing.T) {
+	for _, o := range []Options{
+		{Retention: 6 * time.Minute},
+		{RetentionRules: ruleList(keepRule("later", 18*time.Minute))},
+	} {
+		o.FS = vfs.NewMem()
+		o.LongRunning = true
+		db, err := Open("data", &o)
+		require.NoError(t, err)
+		require.NoError(t, db.Maintain(t.Context()))
+		require.NotNil(t, db.Stats().Withheld)
+		require.Negative(t, db.Retention().Retention)
+		require.Empty(t, db.Retention().Rules)
+
+		require.NoError(t, db.ConfirmRetention(t.Context()))
+		require.Nil(t, db.Stats().Withheld)
+		require.Len(t, db.Retention().Rules, len(o.RetentionRules))
+		require.NoError(t, db.Close())
+	}
+}
+
 func TestReductionOfYoungStoreWaits(t *testing.T) {
 	w := newRuleWorld(t, 0)
 	require.True(t, w.write("a", 20*time.Minute))
@@ -142,9 +172,9 @@ func TestOverdueSamplesAfterDowntime(t *testing.T) {
 		downDays int
 		waits    bool
 	}{
-		"server, short downtime": {server: true, downDays: 7},
-		"server, long downtime":  {server: true, downDays: 30, waits: true},
-		"program":                {downDays: 30},
+		"server, short downtime": {server: true, downDays: 30},
+		"server, long downtime":  {server: true, downDays: 45, waits: true},
+		"program":                {downDays: 45},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newRuleWorld(t, 50*oneDay)

@@ -3,6 +3,7 @@ package retention
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -15,7 +16,7 @@ const negligibleRatio = 200
 // impact describes the samples on this node that a change of the policy, or overdue expiry, would remove.
 type impact struct {
 	deleted, downsampled int64
-	// share is the largest fraction of any seriesGroup, or of the size of the blocks, that is affected.
+	// share is the largest affected fraction of the samples or the time span of any seriesGroup, or of the size of the blocks.
 	share     float64
 	overLimit bool  // a lower size limit deletes some of the samples
 	err       error // the count is incomplete
@@ -24,6 +25,7 @@ type impact struct {
 
 // removal selects the samples of a shard that expire, or are downsampled, when its cutoffs advance.
 type removal struct {
+	now int64 // Unix milliseconds
 	// from and to are the retention cutoffs. to has one per rule and a last one for all other series.
 	from, to shard.Cutoffs
 	// downsampleTo has the rules of to, up to the last one that downsamples. The latest of downsampleFrom applies.
@@ -36,7 +38,12 @@ type removal struct {
 type seriesGroup struct{ from, to int }
 
 // sampleCounts are the samples of a seriesGroup. remaining includes those that are downsampled.
-type sampleCounts struct{ deleted, downsampled, remaining int64 }
+type sampleCounts struct {
+	deleted, downsampled, remaining int64
+	// spanShare is the largest fraction of the time since its first sample that a series loses. Old history is often much
+	// sparser than recent data, so years of it can be a small share of the samples.
+	spanShare float64
+}
 
 func (c *sampleCounts) affected() int64 { return c.deleted + c.downsampled }
 
@@ -46,7 +53,7 @@ func (c *sampleCounts) needsRemaining() bool { return c.remaining < negligibleRa
 // groupCounts has the groups with affected samples.
 type groupCounts map[seriesGroup]*sampleCounts
 
-func (counts groupCounts) add(g seriesGroup, deleted, downsampled int64) {
+func (counts groupCounts) add(g seriesGroup, deleted, downsampled int64, spanShare float64) {
 	if deleted+downsampled == 0 {
 		return
 	}
@@ -56,6 +63,22 @@ func (counts groupCounts) add(g seriesGroup, deleted, downsampled int64) {
 
 	counts[g].deleted += deleted
 	counts[g].downsampled += downsampled
+	counts[g].spanShare = max(counts[g].spanShare, spanShare)
+}
+
+// spanShare returns the fraction of the time from the oldest affected sample until now that ends before the cutoff.
+// c has the first and the last samples of a series in the affected span.
+func (rm *removal) spanShare(c *model.Columns, affected span) float64 {
+	oldest := affected.maxT
+	if i, _ := slices.BinarySearch(c.T, affected.minT); i < len(c.T) {
+		oldest = min(oldest, c.T[i])
+	}
+	for _, h := range c.Hist {
+		if h.T >= affected.minT {
+			oldest = min(oldest, h.T)
+		}
+	}
+	return float64(affected.maxT-oldest) / float64(max(1, rm.now-oldest))
 }
 
 // measure counts the samples that a removal affects in the local replicas. It skips corrupt blocks, and does not set
@@ -82,7 +105,7 @@ func (m *Manager) measure(ctx context.Context, removalOf func(*shard.Shard) remo
 	for _, c := range counts {
 		result.deleted += c.deleted
 		result.downsampled += c.downsampled
-		result.share = max(result.share, float64(c.affected())/float64(max(1, c.deleted+c.remaining)))
+		result.share = max(result.share, c.spanShare, float64(c.affected())/float64(max(1, c.deleted+c.remaining)))
 	}
 	return result
 }
@@ -113,8 +136,9 @@ func (counts groupCounts) addDeleted(ctx context.Context, r model.Reader, rm *re
 	var key []byte
 	return eachSeriesOfRule(ctx, r, rm.to, rule, span{-maxTime, cutoff - 1}, func(s model.Series) error {
 		key = model.AppendKey(key[:0], s.Labels())
-		n, err := countSamples(ctx, &c, s, span{rm.from.Of(key), cutoff - 1})
-		counts.add(seriesGroup{rm.from.Find(key), rule}, n, 0)
+		deleted := span{rm.from.Of(key), cutoff - 1}
+		n, err := countSamples(ctx, &c, s, deleted)
+		counts.add(seriesGroup{rm.from.Find(key), rule}, n, 0, rm.spanShare(&c, deleted))
 		return err
 	})
 }
@@ -134,8 +158,9 @@ func (counts groupCounts) addDownsampled(ctx context.Context, r model.Reader, rm
 			start = max(start, cs.Of(key))
 		}
 
-		n, err := countRawSamples(ctx, &c, s, span{start, cutoff - 1})
-		counts.add(seriesGroup{rm.from.Find(key), rule}, 0, n)
+		downsampled := span{start, cutoff - 1}
+		n, err := countRawSamples(ctx, &c, s, downsampled)
+		counts.add(seriesGroup{rm.from.Find(key), rule}, 0, n, rm.spanShare(&c, downsampled))
 		return err
 	})
 }

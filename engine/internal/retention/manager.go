@@ -27,7 +27,8 @@ type Env struct {
 	Shards  Shards
 	Records Records
 
-	// Attended reports that an operator can confirm the deletion of samples that have become overdue during a downtime.
+	// Attended reports that an operator can confirm the deletion of samples that have become overdue during a long downtime, or
+	// of future ones under a retention of minutes.
 	Attended bool
 
 	Holds             func(shard int) bool                             // whether the replica is complete

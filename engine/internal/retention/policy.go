@@ -45,6 +45,16 @@ func (p *Policy) Longest() (d time.Duration) {
 	return d
 }
 
+// keepsOnlyMinutes reports whether some series have a retention of less than an hour.
+func (p *Policy) keepsOnlyMinutes() bool {
+	for i := range len(p.rules) + 1 {
+		if keep := p.keep(i); keep > 0 && keep < time.Hour {
+			return true
+		}
+	}
+	return false
+}
+
 // slack returns the minimum slack of all limited retentions.
 func (p *Policy) slack() time.Duration {
 	shortest := p.fallback

@@ -118,6 +118,8 @@ func (m *Manager) firstPolicy(peers map[string]*Report, now time.Time) *Policy {
 				"Start or remove these nodes, whose settings are unknown: %s.", strings.Join(a.unreachable, ", "))
 			m.publishWarnings(Warnings{Blocked: []string{text}})
 			return nil
+		case a.agreed() && m.setsMinutes(defaultPolicy(), a.wanted): // The default could delete imports that the rules keep.
+			return defaultPolicy().with(Settings{Retention: -1})
 		case a.agreed():
 			return a.wanted
 		}

@@ -20,6 +20,10 @@ const (
 	// chain of small steps requires one too.
 	unconfirmedKey = "retention/unconfirmed-share"
 
+	// ordinaryDowntime is how long a server can be stopped without a confirmation. After a longer time, it is more likely
+	// that its clock is wrong.
+	ordinaryDowntime = 30 * 24 * time.Hour
+
 	// assessmentLifetime is how long a count is used that has failed, or that permits a deletion.
 	assessmentLifetime = 5 * time.Minute
 )
@@ -107,15 +111,25 @@ func (m *Manager) lowersLimit(from, to *Policy) bool {
 	return larger(from.bytes, to.bytes) != to.bytes && !m.isSuspended(to.bytes)
 }
 
+// setsMinutes reports whether a change introduces a retention of less than an hour, which was probably meant in months.
+// It would delete all samples that arrive later, even if none is stored yet. A Go program specifies no units, and has no operator.
+func (m *Manager) setsMinutes(from, to *Policy) bool {
+	return m.env.Attended && to.keepsOnlyMinutes() && !from.keepsOnlyMinutes()
+}
+
 // measureChange compares two policies with the stored series, so it makes no difference whether a rule was added, removed,
 // moved or changed.
 func (m *Manager) measureChange(ctx context.Context, from, to *Policy, now time.Time) impact {
+	inMinutes := m.setsMinutes(from, to)
 	if !m.mayRemoveSamples(from, to, now) {
-		return impact{}
+		return impact{large: inMinutes}
 	}
 
 	byAge := to.exact(now)
-	rm := removal{from: from.exact(now), to: byAge, downsampleFrom: []shard.Cutoffs{from.DownsamplingAt(now)}, downsampleTo: to.DownsamplingAt(now)}
+	rm := removal{
+		now: now.UnixMilli(), from: from.exact(now), to: byAge,
+		downsampleFrom: []shard.Cutoffs{from.DownsamplingAt(now)}, downsampleTo: to.DownsamplingAt(now),
+	}
 	var excess float64
 	if m.lowersLimit(from, to) {
 		kept, _ := m.predictSizeLimit(ctx, to.bytes, now)
@@ -127,7 +141,7 @@ func (m *Manager) measureChange(ctx context.Context, from, to *Policy, now time.
 	result := m.measure(ctx, func(*shard.Shard) removal { return rm })
 	result.share = max(result.share, excess)
 	result.overLimit = excess > 0 || !byAge.Covers(rm.to)
-	result.large = result.err != nil || result.share > 0 && m.unconfirmedShare()+result.share > maxUnconfirmedShare
+	result.large = inMinutes || result.err != nil || result.share > 0 && m.unconfirmedShare()+result.share > maxUnconfirmedShare
 	return result
 }
 
@@ -140,11 +154,20 @@ func (m *Manager) mayBeOverdue(p *Policy, now time.Time) bool {
 		return false
 	}
 
-	overdue := p.overdue(now)
+	due := m.overdueAt(now)
+	overdue := p.overdue(due)
 	return slices.ContainsFunc(m.env.Shards.All(), func(s *shard.Shard) bool {
 		expiryLags := s.OldestSample() < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue)
-		return expiryLags || s.OldestSample() < m.laggingDownsampling(p, s, now).Latest()
+		return expiryLags || s.OldestSample() < m.laggingDownsampling(p, s, due).Latest()
 	})
+}
+
+// overdueAt returns the time at which a sample must have been overdue to count.
+func (m *Manager) overdueAt(now time.Time) time.Time {
+	if m.env.Records.Record(RestoredKey).Rev != 0 {
+		return now
+	}
+	return now.Add(-ordinaryDowntime)
 }
 
 // assessOverdue returns the impact of the samples that normal aging would have removed long ago under the recorded policy.
@@ -175,10 +198,11 @@ func (m *Manager) measureOverdue(ctx context.Context, p *Policy, confirmed confi
 		downsampled = p.DownsamplingAt(at)
 	}
 
+	due := m.overdueAt(now)
 	result := m.measure(ctx, func(s *shard.Shard) removal {
 		return removal{
-			from: expired, to: p.overdue(now),
-			downsampleFrom: []shard.Cutoffs{downsampled, s.DownsamplingRules()}, downsampleTo: m.laggingDownsampling(p, s, now),
+			now: now.UnixMilli(), from: expired, to: p.overdue(due),
+			downsampleFrom: []shard.Cutoffs{downsampled, s.DownsamplingRules()}, downsampleTo: m.laggingDownsampling(p, s, due),
 		}
 	})
 	result.large = result.err != nil || result.share > maxUnconfirmedShare

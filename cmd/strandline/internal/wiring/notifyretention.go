@@ -40,6 +40,8 @@ func withheldNotification(w *engine.Withheld) string {
 	switch {
 	case w.Incomplete:
 		effect = "delete or downsample an unknown number of samples on this node; the server log shows why they could not be counted"
+	case w.Samples == 0 && !w.OverLimit:
+		effect = "delete samples within minutes (6m is six minutes, and six months are 180d)"
 	case w.OverLimit:
 		effect = fmt.Sprintf("delete or downsample about %d samples on this node, including the oldest ones because a node exceeds retention-bytes", w.Samples)
 	case w.Downsampled == 0:
