@@ -18,6 +18,12 @@ const describeBytes = 1 << 20
 func (db *DB) describe(ctx context.Context, mds []model.Metadata) ([]model.MetadataRejection, error) {
 	changed, invalid, reserved := db.meta.Reserve(mds, db.opts.Logger)
 	defer db.meta.Release(reserved)
+
+	// Only an older store can have the metadata of a team among the shared entries.
+	if len(changed) > 0 && CreationDefaults(db) < DefaultsLabels {
+		changed = append(changed, db.meta.Superseded(changed)...)
+	}
+
 	for len(changed) > 0 {
 		n, size := 0, 0
 		for ; n < len(changed) && size < describeBytes; n++ {

@@ -68,3 +68,24 @@ func (u *usage) fits(o metaowner.Owner, reserved int64) bool {
 	leavesShare := u.accountBytes[accountOf(o)]+reserved <= free
 	return leavesShare && u.ownedBytes+reserved <= maxOwnedBytes
 }
+
+// Superseded returns tombstones for the shared entries that equal the first entry of any owner for their metric. A release
+// without owners has probably stored such an entry for that owner. Otherwise, its source writes it again within minutes.
+func (m *Store) Superseded(changed []model.Metadata) (tombstones []model.Metadata) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+
+	for _, md := range changed {
+		metric, owner := metaowner.Cut(md.Metric)
+		if owner.IsShared() || len(m.mu.owners[metric]) > 0 {
+			continue
+		}
+
+		// Queries infer the temporality of old samples from entries of the type unknown.
+		md.Metric = metric
+		if m.mu.metadata[metric] == md && md.Type != temporality.UnknownType {
+			tombstones = append(tombstones, Tombstone(metric))
+		}
+	}
+	return tombstones
+}
