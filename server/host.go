@@ -28,9 +28,13 @@ func (s *Server) checkHost(h *fasthttp.RequestHeader, r *routing.Route, inProces
 	}
 
 	name := hostName(string(h.Host()))
-	isListed := func(host string) bool { return name != "" && hostName(host) == name }
-	if isPrivateName(name) || slices.ContainsFunc(hosts, isListed) || slices.ContainsFunc(s.ownHosts, isListed) {
-		return nil
+	if s.isAllowedName(name, hosts) {
+		// A proxy can replace Host with the address of this server, and report the name that the browser has used.
+		forwarded, _, _ := strings.Cut(string(h.Peek("X-Forwarded-Host")), ",")
+		name = hostName(forwarded)
+		if isProtected || name == "" || s.isAllowedName(name, hosts) {
+			return nil
+		}
 	}
 
 	why := &rejection{code: fasthttp.StatusMisdirectedRequest, kind: "forbidden",
@@ -39,6 +43,11 @@ func (s *Server) checkHost(h *fasthttp.RequestHeader, r *routing.Route, inProces
 		why.makeRetryable(writeoutcome.WrongURL)
 	}
 	return why
+}
+
+func (s *Server) isAllowedName(name string, hosts []string) bool {
+	isListed := func(host string) bool { return name != "" && hostName(host) == name }
+	return isPrivateName(name) || slices.ContainsFunc(hosts, isListed) || slices.ContainsFunc(s.ownHosts, isListed)
 }
 
 // mayBeFromBrowser reports whether a web page may have sent a request. Browsers always send Host, and they send Origin

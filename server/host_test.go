@@ -94,3 +94,19 @@ func TestSenderWithUnlistedHostRetriesAndIsCounted(t *testing.T) {
 	require.Equal(t, 503, send("POST", "/api/v1/write", "metrics.example", ""))
 	require.Equal(t, map[string]float64{" wrong_url": 1}, writeCounts(t, reg))
 }
+
+func TestForwardedHostIsChecked(t *testing.T) {
+	s, err := New(&Options{OwnHosts: []string{"machine.example"}})
+	require.NoError(t, err)
+	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+
+	for forwarded, want := range map[string]int{"stranger.com": 421, "stranger.com, proxy": 421, "machine.example:443": 200, "localhost": 200} {
+		rc := &fasthttp.RequestCtx{}
+		rc.Request.Header.SetRequestURI("/api/v1/query")
+		rc.Request.Header.SetHost("127.0.0.1:9595")
+		rc.Request.Header.Set("X-Forwarded-Host", forwarded)
+
+		s.handle(rc)
+		require.Equal(t, want, rc.Response.StatusCode(), forwarded)
+	}
+}

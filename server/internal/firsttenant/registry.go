@@ -90,7 +90,7 @@ func (t tenantsByTeam) check(req Request) (isRecorded bool, _ error) {
 		for _, tenant := range req.Tenants {
 			if tenant != first {
 				return true, fmt.Errorf("%w, %.150q, and not %.150q; set tenant-label and copy the history of the first tenant, "+
-					"as `strandline manual teams` describes", ErrOtherTenant, first, tenant)
+					"or reset the first tenant if it was a mistake, as `strandline manual teams` describes", ErrOtherTenant, first, tenant)
 			}
 		}
 	}
