@@ -66,3 +66,14 @@ func TestRestoredStoreGetsNoDiskLimit(t *testing.T) {
 	require.NoError(t, db.Maintain(t.Context()))
 	require.Negative(t, db.Retention().Bytes)
 }
+
+func TestDiskLimitOmitsOtherData(t *testing.T) {
+	mem := vfs.NewMem()
+	mem.SetFree(10 << 30)
+	db, err := Open("data", &Options{FS: sizedDisk{mem, 100 << 30}, Shards: 1, RetentionDiskPercent: 80})
+	require.NoError(t, err)
+	defer db.Close()
+
+	require.NoError(t, db.Maintain(t.Context()))
+	require.InEpsilon(t, 8<<30, db.Retention().Bytes, 0.01)
+}

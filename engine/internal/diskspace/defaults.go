@@ -34,10 +34,32 @@ func DefaultMinFree(fsys vfs.FS, dir string) int64 {
 	return int64(min(max(fraction, lowestMinFree), highestMinFree))
 }
 
-// Share returns a percentage of the file system that holds dir, in whole MiB. It returns 0 if the capacity is unknown.
+// Share returns a percentage of the space that dir can use, in whole MiB. It returns 0 if the capacity is unknown.
 func Share(fsys vfs.FS, dir string, percent int) int64 {
-	capacity := min(capacityOf(fsys, dir), math.MaxInt64)
-	return int64(capacity) / mebibyte * int64(percent) / 100 * mebibyte
+	usable := min(capacityOf(fsys, dir), math.MaxInt64)
+
+	// A volume can be a directory on a file system that has other data too.
+	if free, err := fsys.Free(dir); err == nil && free < usable {
+		usable = min(usable, free+sizeOf(fsys, dir))
+	}
+	return int64(usable) / mebibyte * int64(percent) / 100 * mebibyte
+}
+
+// sizeOf returns the total size of the readable files at or below a path.
+func sizeOf(fsys vfs.FS, name string) (size uint64) {
+	info, err := fsys.Stat(name)
+	if err != nil {
+		return 0
+	}
+	if !info.IsDir() {
+		return uint64(info.Size())
+	}
+
+	entries, _ := fsys.List(name)
+	for _, entry := range entries {
+		size += sizeOf(fsys, path.Join(name, entry))
+	}
+	return size
 }
 
 // capacityOf returns the size of the file system that holds dir, which need not exist yet. It returns 0 if that is
