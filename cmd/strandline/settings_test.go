@@ -84,7 +84,9 @@ func TestFlagHelp(t *testing.T) {
 
 func TestBooleanFlagsNeedNoValue(t *testing.T) {
 	newServe().Flags().VisitAll(func(f *pflag.Flag) {
-		if isBool := f.Value.Type() == "bool" || f.Value.Type() == "boolfunc" || f.DefValue == "true" || f.DefValue == "false"; isBool != (f.NoOptDefVal == "true") {
+		isBool := f.Value.Type() == "bool" || f.Value.Type() == "boolfunc" || f.DefValue == "true" || f.DefValue == "false"
+		isBool = isBool || f.Name == "influx-bucket-label" // Only its default is auto.
+		if isBool != (f.NoOptDefVal == "true") {
 			t.Errorf("--%s has the type %s, and the value %q without an argument", f.Name, f.Value.Type(), f.NoOptDefVal)
 		}
 	})

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,9 @@ const (
 	// clockTolerance is the maximum distance between the server's clock and a sample that confirms it.
 	clockTolerance = 2 * 60_000
 )
+
+// errClocksDiffer has the status 503, because the sender must lose nothing if the server's clock is the wrong one.
+var errClocksDiffer = errors.New("the clocks of the sender and the server differ")
 
 // clockEvidence records whether senders agree with the server's clock. It is safe for concurrent use.
 type clockEvidence struct {
@@ -101,8 +105,7 @@ func (r *Request) rejectFuture(w *stagedBatch) error {
 		w.rejectSamples(reason, func(_ int, x interleaving.Sample) bool { return x.T > now+maxLead })
 	case r.source == liveQueue: // A retry would block the messages of all other producers, so they are stored.
 	default:
-		return fmt.Errorf("%w: %s, which no sender has confirmed; correct the clock of the server or the sender, or set max-future",
-			model.ErrUnavailable, lead)
+		return fmt.Errorf("%w: %s; correct the wrong one, or set max-future", errClocksDiffer, lead)
 	}
 	return nil
 }

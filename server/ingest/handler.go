@@ -64,7 +64,7 @@ type Handler struct {
 	metrics    *metrics
 	refusals   *refusals
 	overwrites *overwrites
-	buckets    *overwrites // has the bucket and the value of InfluxDB points; see pointCheck
+	buckets    *overwrites // has the bucket of each InfluxDB series; see pointCheck
 	senders    *senders
 	seed       maphash.Seed // for series keys
 	relabeler  *relabeler.Relabeler
@@ -244,7 +244,7 @@ func statusOf(err error) int {
 	switch {
 	case errors.Is(err, ErrUnsupported):
 		return fasthttp.StatusUnsupportedMediaType
-	case errors.Is(err, ErrForwardingUnchecked), errors.Is(err, errSharedBuckets):
+	case errors.Is(err, ErrForwardingUnchecked), errors.Is(err, errSharedBuckets), errors.Is(err, errClocksDiffer):
 		return fasthttp.StatusServiceUnavailable
 	case errors.Is(err, ErrForwardingLoop):
 		return fasthttp.StatusLoopDetected

@@ -177,11 +177,15 @@ func number(v lineprotocol.Value) (float64, bool) {
 }
 
 func (p *lineParser) readTime() error {
-	p.ms, p.precise = p.defaultTS, false
 	raw, err := p.d.TimeBytes()
-	if err != nil || raw == nil {
+	if err != nil {
 		return err
 	}
+	if raw == nil {
+		p.assignTime()
+		return nil
+	}
+
 	n, err := strconv.ParseInt(string(raw), 10, 64)
 	if err != nil {
 		return err
@@ -201,6 +205,15 @@ func (p *lineParser) readTime() error {
 	return nil
 }
 
+// assignTime gives a point without a timestamp the time of its request. Like InfluxDB, it assumes the precision of the request.
+func (p *lineParser) assignTime() {
+	p.ms = p.defaultTS
+	p.precise = p.check != nil && p.check.arrival != 0 && p.unit < time.Millisecond
+	if p.precise {
+		p.nanoseconds = p.check.arrival
+	}
+}
+
 // addPoint adds a sample per field to the batch. Each of them repeats the measurement and the tags.
 func (p *lineParser) addPoint() error {
 	if err := p.out.budget.expand(int64(len(p.fields)) * int64(p.size+costSample)); err != nil {
@@ -214,7 +227,7 @@ func (p *lineParser) addPoint() error {
 		p.out.key, start = p.template.appendKey(p.out.key[:0], p.suffixes[start:f.suffixEnd]), f.suffixEnd
 		ok, err := p.out.beginKey()
 		if ok {
-			if err := p.checkSample(f.value); err != nil {
+			if err := p.checkSample(); err != nil {
 				return err
 			}
 			p.out.d.add(p.ms, math.Float64bits(f.value), 0)
@@ -228,11 +241,11 @@ func (p *lineParser) addPoint() error {
 }
 
 // checkSample passes a field of the current point to p.check.
-func (p *lineParser) checkSample(value float64) error {
+func (p *lineParser) checkSample() error {
 	if p.check == nil {
 		return nil
 	}
-	return p.check.add(influxSample{key: p.out.key, ms: p.ms, nanoseconds: p.nanoseconds, precise: p.precise, value: value})
+	return p.check.add(influxSample{key: p.out.key, ms: p.ms, nanoseconds: p.nanoseconds, precise: p.precise})
 }
 
 // keyTemplate builds the keys of a point's fields, which differ only in the metric name. Consecutive

@@ -16,6 +16,8 @@ type InfluxNaming struct {
 	BucketLabel bool // add the bucket as the label bucket
 	PolicyLabel bool // add the retention policy as the label rp, unless it is the default one
 	ValueSuffix bool // name a field called value like any other, as VictoriaMetrics does
+	// MergesBuckets lets buckets and retention policies without a label share a series. It does not affect any label.
+	MergesBuckets bool
 }
 
 // header returns the value of HeaderInfluxNaming.

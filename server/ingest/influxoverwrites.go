@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"math"
+	"math/rand/v2"
 
 	"github.com/dustin/go-humanize/english"
 )
@@ -14,17 +14,16 @@ var (
 		"aggregate them in the sender, or add a tag that distinguishes them")
 
 	// errSharedBuckets has the status 503, because the sender loses nothing if it retries until the setting is changed.
-	errSharedBuckets = errors.New("the point would overwrite one of another InfluxDB bucket or retention policy; " +
-		"set influx-bucket-label to true on the server, or write each retention policy to its own database")
+	errSharedBuckets = errors.New("another InfluxDB bucket or retention policy writes to the same series; " +
+		"set influx-bucket-label to true to separate buckets, or to false to merge them, and write each retention policy to its own database")
 )
 
 // influxSample is one field of an InfluxDB point.
 type influxSample struct {
 	key         []byte
 	ms          int64
-	nanoseconds int64 // valid if precise
+	nanoseconds int64 // valid if precise; see pointCheck.arrival for a point without a timestamp
 	precise     bool  // the timestamp is finer than milliseconds
-	value       float64
 }
 
 // pointCheck detects the points of one request that InfluxDB would keep apart, but that share a sample here.
@@ -33,7 +32,11 @@ type pointCheck struct {
 	r *Request
 
 	sharesSeries bool   // the bucket or the retention policy does not become a label
-	bucket       uint32 // hash of those that do not
+	bucket       uint64 // hash of those that do not
+
+	// arrival stands for the time in nanoseconds that InfluxDB would give the points without a timestamp, which differs
+	// between requests. It is 0 if the same points can be processed again, as from a queue.
+	arrival int64
 
 	overwritten int
 	example     string // a series with an overwritten sample
@@ -53,7 +56,11 @@ func newPointCheck(r *Request, o *TextOptions, naming InfluxNaming) *pointCheck 
 
 	// A write to the default retention policy can collide too, although it names none.
 	sharesSeries := unlabeled.bucket != "" || o.DB != "" && !naming.PolicyLabel
-	return &pointCheck{r: r, sharesSeries: sharesSeries, bucket: uint32(maphash.Comparable(r.h.seed, unlabeled))}
+	c := &pointCheck{r: r, sharesSeries: sharesSeries && !naming.MergesBuckets, bucket: maphash.Comparable(r.h.seed, unlabeled)}
+	if r.source == liveHTTP {
+		c.arrival = rand.Int64()
+	}
+	return c
 }
 
 // add records a sample. If it fails, the sample must not be stored.
@@ -66,11 +73,8 @@ func (c *pointCheck) add(s influxSample) error {
 		return err
 	}
 
-	if c.sharesSeries {
-		value := uint32(maphash.Comparable(c.r.h.seed, math.Float64bits(s.value)))
-		if !c.r.h.buckets.claim(id, c.bucket, value) {
-			return fmt.Errorf("%w (series %s)", errSharedBuckets, keyText(s.key))
-		}
+	if c.sharesSeries && !c.r.h.buckets.claim(SampleID{series: id.series}, c.bucket) {
+		return fmt.Errorf("%w (series %s)", errSharedBuckets, keyText(s.key))
 	}
 	if s.precise {
 		return c.countOverwrite(id, s)

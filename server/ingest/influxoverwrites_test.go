@@ -5,20 +5,24 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 func TestOverwrittenPointsAreReported(t *testing.T) {
 	var log bytes.Buffer
 	h := newHandler(t, &recorder{}, &Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	const lossless = "a value=1 1000001\na value=1 2000001\nb value=1 1000002\nc value=1\nc value=2\n"
+	const lossless = "a value=1 1000001\na value=1 2000001\nb value=1 1000002\n"
 	tenMicrosecondsApart := numbered(1000, "k value=%[1]d 500%03[1]d0\n")
 	for _, c := range []struct{ name, uri, body, overwritten string }{
 		{"one point per millisecond", "/write", lossless, ""},
 		{"retry", "/write", lossless, ""},
+		{"update without timestamps", "/write", "c value=1\nc value=2\n", ""},
 		{"update", "/write", "a value=5 1000001\n", ""},
 		{"other database", "/write?db=other", "a value=1 1000002\n", ""},
 		{"later request", "/write", "a value=1 1000002\n", "1 sample was"},
@@ -92,8 +96,32 @@ func TestUnlabeledBucketsDoNotOverwriteEachOther(t *testing.T) {
 		}
 		require.Len(t, s.batches, 1)
 
-		expect(204, second, "m value=500 1700000000") // A sender can write the same points to both.
-		expect(204, second, "other value=3 1700000000\nm value=3 1700000010")
+		expect(503, second, "m value=3 1700000010")
+		expect(204, second, "other value=3 1700000000")
 		expect(204, first+"&rp=autogen", "m value=501 1700000000")
+
+		h = newHandler(t, s, &Options{Naming: fixedNaming{influx: InfluxNaming{MergesBuckets: true}}})
+		expect(204, first, "m value=500 1700000000")
+		expect(204, second, "m value=3 1700000000")
 	}
+}
+
+func TestOverwrittenPointsWithoutTimestamps(t *testing.T) {
+	now := clock.NewManual(time.Unix(1700000000, 0))
+	h := newHandler(t, &recorder{}, &Options{Clock: now})
+	expect := func(want int, uri string) {
+		t.Helper()
+		code, text := send(h, uri, "event value=1")
+		require.Equal(t, want, code, text)
+	}
+
+	expect(204, "/write")
+	expect(400, "/write")
+
+	now.Advance(time.Millisecond)
+	expect(204, "/write")
+
+	now.Advance(time.Second)
+	expect(204, "/write?precision=s")
+	expect(204, "/write?precision=s") // InfluxDB replaces this point too.
 }

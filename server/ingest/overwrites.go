@@ -124,21 +124,21 @@ func (o *overwrites) replace(id SampleID, fingerprint uint64) (previous uint64, 
 	return last.fingerprint, last.hash != 0 && last.fingerprint != fingerprint
 }
 
-// claim records the owner and the value of a sample. It returns false if another owner has recently recorded
-// another value. The first owner keeps the sample, so that a retry has the same result.
-func (o *overwrites) claim(id SampleID, owner, value uint32) bool {
+// claim records the owner of an ID, and returns false if it has recently had another one. The first owner keeps it, so
+// that a retry has the same result.
+func (o *overwrites) claim(id SampleID, owner uint64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
 	o.allocateLocked()
 	hash := o.hash(id)
-	last := o.swapLocked(hash, uint64(owner)<<32|uint64(value))
-	if last.hash == 0 || uint32(last.fingerprint>>32) == owner {
+	last := o.swapLocked(hash, owner)
+	if last.hash == 0 || last.fingerprint == owner {
 		return true
 	}
 
 	o.swapLocked(hash, last.fingerprint)
-	return uint32(last.fingerprint) == value
+	return false
 }
 
 // hash never returns 0, which marks an empty slot.

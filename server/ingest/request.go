@@ -116,10 +116,13 @@ func (h *Handler) serveAdmitted(rc *fasthttp.RequestCtx, isText bool, handle fun
 	}()
 
 	err = handle(r)
-	if r.isPartial(err) {
+	switch {
+	case r.isPartial(err):
 		writeoutcome.Set(rc, writeoutcome.Partial)
-	} else if errors.Is(err, errSharedBuckets) {
+	case errors.Is(err, errSharedBuckets):
 		writeoutcome.Set(rc, writeoutcome.OtherBucket)
+	case errors.Is(err, errClocksDiffer):
+		writeoutcome.Set(rc, writeoutcome.Clock)
 	}
 	return err
 }

@@ -69,6 +69,7 @@ func TestMergedResourcesAreReported(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			const exports = 4
+			time.Sleep(time.Until(time.Unix(1_700_000_000, 0))) // the time of the points
 			in, s := newIngest(t, nil)
 			h := New(in, nil)
 			setIdentity(h, c.identify)

@@ -24,7 +24,8 @@ const (
 	Deferred    Outcome = "deferred"     // an import must wait for a flush, which is normal
 	Unavailable Outcome = "unavailable"
 	Failed      Outcome = "failed"
-	OtherBucket Outcome = "other_bucket" // a point would overwrite one of another InfluxDB bucket
+	OtherBucket Outcome = "other_bucket" // another InfluxDB bucket writes to the same series
+	Clock       Outcome = "clock"        // the samples are in the future, unless the server's clock is behind
 )
 
 // explanation describes an outcome that the sender or its settings have caused. It returns "" for all others.
@@ -33,7 +34,9 @@ func (o Outcome) explanation() string {
 	case Partial:
 		return "some series or lines are rejected"
 	case OtherBucket:
-		return "its points would overwrite those of another InfluxDB bucket or retention policy; see influx-bucket-label"
+		return "another InfluxDB bucket or retention policy writes to its series; see influx-bucket-label"
+	case Clock:
+		return "its clock is ahead, or that of the server is behind"
 	case Unauthorized:
 		return "the credentials are missing, invalid, expired or removed"
 	case Forbidden:

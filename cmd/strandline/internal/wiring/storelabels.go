@@ -158,6 +158,7 @@ func (s *StoreLabels) Influx(ctx context.Context) (ingest.InfluxNaming, error) {
 	naming := ingest.InfluxNaming{BucketLabel: defaults.isNew, ValueSuffix: s.o.InfluxValueSuffix}
 	if s.o.InfluxBucketLabel != nil {
 		naming.BucketLabel = *s.o.InfluxBucketLabel
+		naming.MergesBuckets = !naming.BucketLabel
 	}
 	// An older store can have influx-bucket-label, and series from retention policies without the label rp.
 	naming.PolicyLabel = naming.BucketLabel && defaults.isNew
