@@ -59,20 +59,37 @@ func (r *Request) inspectIrregular(ctx context.Context, b *model.Batch, irregula
 			return err
 		}
 
-		name := string(model.KeyValue(key, metricName))
-		series := interleaving.Series{Samples: samples, Counter: model.HasCounterName(key) || len(cols.Hist) > 0, Total: strings.HasSuffix(name, "_total")}
-		sharing, isShared := interleaving.Detect(series)
-		if !isShared || !sharing.ByStart && isDeclaredGauge(ctx, *reader, name) {
+		now := h.o.Clock.Now()
+		target := targetKey(key)
+		_, targetIsShared := h.shared.get(target, now)
+		isCounter := model.HasCounterName(key) || len(cols.Hist) > 0
+		sharing, isShared := interleaving.Detect(interleaving.Series{Samples: samples, Counter: isCounter, TargetIsShared: targetIsShared})
+		if !isShared || !sharing.ByStart && isDeclaredGauge(ctx, *reader, string(model.KeyValue(key, metricName))) {
 			return nil
 		}
 
-		h.shared.add(key, sharedSeries{Sharing: sharing, since: samples[len(samples)-1].T}, h.o.Clock.Now())
+		h.shared.add(key, sharedSeries{Sharing: sharing, since: samples[len(samples)-1].T}, now)
+		if len(target) > 0 && !targetIsShared {
+			h.shared.add(target, sharedSeries{}, now)
+		}
 		r.reportSharedKey(key)
 		return nil
 	})
 	if err != nil { // The series are inspected again after more reports.
 		h.o.Logger.DebugContext(ctx, "failed to check series for several senders", "err", err)
 	}
+}
+
+// targetKey returns the labels that all series of a scrape target have, in a form that is not the key of any series. It
+// returns nil if a series has no instance.
+func targetKey(key []byte) []byte {
+	instance := model.KeyValue(key, "instance")
+	if len(instance) == 0 {
+		return nil
+	}
+
+	separator := []byte{0xff}
+	return slices.Concat(separator, instance, separator, model.KeyValue(key, "job"))
 }
 
 // isDeclaredGauge reports whether the metadata of a metric contradicts a name that suggests a counter.

@@ -31,7 +31,8 @@ type sharedSeries struct {
 	expires int64 // in Unix milliseconds; set by sharedTable.add
 }
 
-// sharedTable has the series that are or may be shared, by the hash of their canonical keys. It is safe for concurrent use.
+// sharedTable has the series that are or may be shared, by the hash of their canonical keys, and the targets of
+// shared series, by the hash of targetKey. It is safe for concurrent use.
 type sharedTable struct {
 	inspections *rate.Limiter
 	sharedCount atomic.Int64 // len(mu.shared)

@@ -148,6 +148,19 @@ func TestSecondSenderIsRejectedByEveryNode(t *testing.T) {
 	}
 }
 
+func TestIdleCounterOfSharedTargetIsProtected(t *testing.T) {
+	f := startDefaultServer(t)
+	at := time.Now().Add(-20 * time.Minute)
+	for i := range 40 {
+		at = at.Add(senderInterval)
+		f.remoteWriteSample("requests_total", at, float64(1e6+15*i), "instance", "a")
+		f.remoteWriteSample("errors_total", at, 9, "instance", "a")
+		f.remoteWriteSample("requests_total", at.Add(4*time.Second), float64(15*i), "instance", "a")
+		f.remoteWriteSample("errors_total", at.Add(4*time.Second), 5, "instance", "a")
+	}
+	require.Zero(t, f.valueAt("rate(errors_total[5m])", at))
+}
+
 func TestOrdinarySendersAreNotRejected(t *testing.T) {
 	f := startDefaultServer(t)
 	accepted := func(status int, text string) {

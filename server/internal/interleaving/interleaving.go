@@ -18,9 +18,9 @@ type Series struct {
 	Samples []Sample
 	// Counter reports that the values of one sender decrease only when it restarts.
 	Counter bool
-	// Total reports that the name ends in _total, which is rare for a gauge. Then two ranges of values that both keep
-	// rising are evidence, even if the samples are evenly spaced.
-	Total bool
+	// TargetIsShared reports that another series of the same target is known to have several senders. The two schedules are
+	// then evidence even if their values do not rise.
+	TargetIsShared bool
 }
 
 // Sharing describes a series that several senders write to.
@@ -45,7 +45,7 @@ func Detect(s Series) (_ Sharing, shared bool) {
 
 	// The high values before a restart hide the pattern, so look at ever shorter periods.
 	for samples := s.Samples; len(samples) >= minSamples; samples = samples[len(samples)/2:] {
-		if interval, found := twoSchedules(samples, s.Total); found {
+		if interval, found := twoSchedules(samples, s.TargetIsShared); found {
 			return Sharing{Hold: holdFor(interval)}, true
 		}
 	}
@@ -59,7 +59,9 @@ func holdFor(interval int64) int64 { return interval * 5 / 2 }
 // order, and cover at least Hold before the sample.
 func (s Sharing) Rejects(stored []Sample, x Sample) bool {
 	end, exists := slices.BinarySearchFunc(stored, x.T, func(y Sample, t int64) int { return cmp.Compare(y.T, t) })
-	if exists && stored[end] == x { // a retry
+	isRetry := exists && stored[end] == x
+	isCorrection := exists && end < len(stored)-1
+	if isRetry || isCorrection {
 		return false
 	}
 	if exists {
@@ -99,7 +101,7 @@ func returningStart(samples []Sample) (interval int64, found bool) {
 		}
 
 		s, known := senders[x.Start]
-		if known && previous.Start != x.Start {
+		if known && isOtherProcess(previous, x) {
 			s.returns++
 		}
 		if known {
@@ -116,4 +118,12 @@ func returningStart(samples []Sample) (interval int64, found bool) {
 		}
 	}
 	return interval, interval > 0
+}
+
+// isOtherProcess reports whether two consecutive samples have the start timestamps of different processes. A start that is
+// computed from the uptime varies slightly, so close starts count only if the samples are about as close.
+func isOtherProcess(previous, x Sample) bool {
+	const startJitter, exportJitter = 1000, 100
+	distance := max(x.Start-previous.Start, previous.Start-x.Start)
+	return distance > startJitter || distance > 0 && x.T-previous.T <= distance+exportJitter
 }

@@ -32,7 +32,7 @@ const (
 )
 
 // ingest applies Detect and Rejects to each sample, and returns the stored ones and the time of the detection, or -1.
-func ingest(samples []Sample, total bool) (stored []Sample, detectedAt int64) {
+func ingest(samples []Sample, targetIsShared bool) (stored []Sample, detectedAt int64) {
 	var sharing Sharing
 	detectedAt = -1
 	for _, x := range samples {
@@ -45,7 +45,7 @@ func ingest(samples []Sample, total bool) (stored []Sample, detectedAt int64) {
 		stored = append(stored, x)
 
 		recent := stored[max(0, len(stored)-120):]
-		if found, shared := Detect(Series{Samples: recent, Counter: true, Total: total}); shared && detectedAt < 0 {
+		if found, shared := Detect(Series{Samples: recent, Counter: true, TargetIsShared: targetIsShared}); shared && detectedAt < 0 {
 			sharing, detectedAt = found, x.T
 		}
 	}
@@ -55,7 +55,6 @@ func ingest(samples []Sample, total bool) (stored []Sample, detectedAt int64) {
 func TestOneOfSeveralSendersKeepsTheSeries(t *testing.T) {
 	const end = 20 * minute
 	high := sender{until: end, interval: 15 * second, value: 1e6, rate: 1}
-	idle := sender{until: end, interval: 15 * second, value: 9}
 	first := sender{until: end, interval: minute, start: 1, rate: 1}
 	for name, c := range map[string]struct {
 		keeper sender
@@ -67,7 +66,6 @@ func TestOneOfSeveralSendersKeepsTheSeries(t *testing.T) {
 		"half an interval apart": {high, []sender{{from: 7500, until: end, interval: 15 * second, rate: 1}}, 125 * second},
 		"slower second sender":   {high, []sender{{from: 4 * second, until: end, interval: minute, rate: 1}}, 4 * minute},
 		"faster second sender":   {high, []sender{{from: second, until: end, interval: 5 * second, rate: 1}}, 65 * second},
-		"idle counters":          {idle, []sender{{from: 4 * second, until: end, interval: 15 * second, value: 5}}, 65 * second},
 		"close values":           {high, []sender{{from: 4 * second, until: end, interval: 15 * second, value: 1e6 - 2, rate: 1}}, 65 * second},
 		"three agents": {high, []sender{
 			{from: 4 * second, until: end, interval: 15 * second, rate: 1},
@@ -77,10 +75,11 @@ func TestOneOfSeveralSendersKeepsTheSeries(t *testing.T) {
 			{from: -5 * minute, interval: 15 * second, value: 1e9},
 			{from: 4 * second, until: end, interval: 15 * second, rate: 1},
 		}, 4 * minute},
-		"processes with equal values": {first, []sender{{from: 30 * second, until: end, interval: minute, start: 2, rate: 1}}, 2 * minute},
-		"busier second process":       {first, []sender{{from: second, until: end, interval: minute, start: 2, value: 100, rate: 9}}, 2 * minute},
+		"processes with equal values": {first, []sender{{from: 30 * second, until: end, interval: minute, start: 30 * second, rate: 1}}, 2 * minute},
+		"simultaneous starts":         {first, []sender{{from: 20, until: end, interval: minute, start: 21, rate: 1}}, 3 * minute},
+		"busier second process":       {first, []sender{{from: second, until: end, interval: minute, start: 5 * second, value: 100, rate: 9}}, 2 * minute},
 	} {
-		stored, detectedAt := ingest(samplesOf(append(c.others, c.keeper)...), true)
+		stored, detectedAt := ingest(samplesOf(append(c.others, c.keeper)...), false)
 		require.Positive(t, detectedAt, name)
 		require.LessOrEqual(t, detectedAt, c.within, name)
 
@@ -89,11 +88,22 @@ func TestOneOfSeveralSendersKeepsTheSeries(t *testing.T) {
 	}
 }
 
+func TestIdleCountersRequireASharedTarget(t *testing.T) {
+	samples := samplesOf(
+		sender{until: 5 * minute, interval: 15 * second, value: 9},
+		sender{from: 4 * second, until: 5 * minute, interval: 15 * second, value: 5},
+	)
+	for _, targetIsShared := range []bool{false, true} {
+		_, detectedAt := ingest(samples, targetIsShared)
+		require.Equal(t, targetIsShared, detectedAt > 0)
+	}
+}
+
 func TestRemainingSenderTakesOver(t *testing.T) {
 	high := sender{until: 5 * minute, interval: 15 * second, value: 1e6, rate: 1}
 	low := sender{from: 4 * second, until: 10 * minute, interval: 15 * second, rate: 1}
 	restarted := sender{from: 10 * minute, until: 15 * minute, interval: 15 * second, rate: 1}
-	stored, _ := ingest(samplesOf(high, low, restarted), true)
+	stored, _ := ingest(samplesOf(high, low, restarted), false)
 
 	isEarlier := func(x Sample) bool { return x.T < 5*minute+30*second }
 	require.Equal(t, slices.DeleteFunc(samplesOf(low, restarted), isEarlier), slices.DeleteFunc(stored, isEarlier))
@@ -103,7 +113,8 @@ func TestRetryOfStoredSampleIsAccepted(t *testing.T) {
 	stored := []Sample{{T: 0, V: 100}, {T: 4, V: 1}}
 	sharing := Sharing{Hold: 30}
 	require.False(t, sharing.Rejects(stored, stored[1]))
-	require.True(t, sharing.Rejects(stored, Sample{T: 0, V: 2}), "another sender must not overwrite a sample")
+	require.True(t, sharing.Rejects(stored[:1], Sample{T: 0, V: 2}), "another sender must not overwrite the newest sample")
+	require.False(t, sharing.Rejects(append(stored, Sample{T: 15, V: 115}), Sample{T: 0, V: 2}), "a correction")
 }
 
 func TestOrdinarySendersAreNotDetected(t *testing.T) {
@@ -121,15 +132,28 @@ func TestOrdinarySendersAreNotDetected(t *testing.T) {
 		"crash loop with starts": crashLoopWithStarts,
 		"final export": {
 			{until: 5 * minute, interval: minute, start: 1, rate: 1},
-			{from: 4*minute + 20*second, until: 20 * minute, interval: minute, start: 2, rate: 1},
+			{from: 4*minute + 20*second, until: 20 * minute, interval: minute, start: 4 * minute, rate: 1},
 			{from: 4*minute + 30*second, until: 5 * minute, interval: minute, start: 1, value: 270},
+		},
+		"running job": {
+			{until: 20 * minute, interval: minute, value: 1},
+			{from: 10 * second, until: 20 * minute, interval: minute},
+		},
+		"progress of a growing job": {
+			{until: 20 * minute, interval: minute},
+			{from: 5 * second, until: 20 * minute, interval: minute, value: 500, rate: 0.1},
+			{from: 10 * second, until: 20 * minute, interval: minute, value: 1000, rate: 0.2},
+		},
+		"imprecise start": {
+			{until: 20 * minute, interval: 30 * second, start: 1, rate: 1},
+			{from: 15 * second, until: 20 * minute, interval: 30 * second, start: 2, value: 15, rate: 1},
 		},
 		"two scrapers of one target": {
 			{until: 20 * minute, interval: 15 * second, rate: 1},
 			{from: 4 * second, until: 20 * minute, interval: 15 * second, value: 4, rate: 1},
 		},
 	} {
-		_, detectedAt := ingest(samplesOf(senders...), true)
+		_, detectedAt := ingest(samplesOf(senders...), false)
 		require.EqualValues(t, -1, detectedAt, name)
 	}
 }
@@ -164,7 +188,7 @@ func TestOneSenderIsNeverDetected(t *testing.T) {
 				samples = append(samples, Sample{T: at, V: value(i)})
 			}
 
-			_, detectedAt := ingest(samples, true)
+			_, detectedAt := ingest(samples, false)
 			require.EqualValues(t, -1, detectedAt, "%s, %s", valueName, gapName)
 		}
 	}
@@ -176,7 +200,7 @@ func TestGaugeRequiresStartTimestamps(t *testing.T) {
 	_, shared := Detect(Series{Samples: samplesOf(a, b)})
 	require.False(t, shared)
 
-	a.start, b.start = 1, 2
+	a.start, b.start = 1, minute
 	sharing, shared := Detect(Series{Samples: samplesOf(a, b)})
 	require.True(t, shared)
 	require.Equal(t, Sharing{ByStart: true, Hold: 37500}, sharing)

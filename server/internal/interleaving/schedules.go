@@ -30,7 +30,7 @@ func (r round) unevenness() int64 {
 }
 
 // twoSchedules returns the interval of the highest values of a counter, if another sender writes between them.
-func twoSchedules(samples []Sample, isTotal bool) (interval int64, found bool) {
+func twoSchedules(samples []Sample, targetIsShared bool) (interval int64, found bool) {
 	rounds, jitter := regularRounds(samples)
 	if len(rounds) == 0 {
 		return 0, false
@@ -43,7 +43,38 @@ func twoSchedules(samples []Sample, isTotal bool) (interval int64, found bool) {
 		return 0, false
 	}
 
-	return interval, hasOffsetSchedule(rounds, jitter, interval) || isTotal && risesInTwoRanges(rounds)
+	if risesInTwoRanges(rounds) {
+		return interval, true
+	}
+
+	// A periodic job can report its progress at fixed offsets, but it starts from the same value in each run.
+	if !targetIsShared {
+		rounds = risingRounds(rounds)
+	}
+	return interval, hasOffsetSchedule(rounds, jitter, interval)
+}
+
+// risingRounds returns the latest rounds in which the lower values never fall, or nil unless both senders' values have risen.
+func risingRounds(rounds []round) []round {
+	var rising []round // the latest is first
+	for _, r := range slices.Backward(rounds) {
+		if len(r.lower()) == 0 {
+			continue
+		}
+		if len(rising) > 0 && r[1].V > rising[len(rising)-1][1].V {
+			break
+		}
+		rising = append(rising, r)
+	}
+	if len(rising) == 0 {
+		return nil
+	}
+
+	first, last := rising[len(rising)-1], rising[0]
+	if first[0].V == last[0].V || first[1].V == last[1].V {
+		return nil
+	}
+	return rising
 }
 
 // hasOffsetSchedule reports whether enough rounds are unevenly divided at the same offset from their start.
