@@ -3,6 +3,7 @@ package ingest
 import (
 	"context"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/auth"
@@ -18,7 +19,8 @@ type client struct {
 	owner      metaowner.Owner // of its metadata
 	quota      quota.SeriesQuota
 	importMode importMode
-	isOperator bool // an admin without a scope
+	isOperator bool   // an admin without a scope
+	address    uint64 // a hash of its IP address and of X-Forwarded-For; 0 without HTTP
 }
 
 // importMode specifies how the old series of a write are limited.
@@ -39,6 +41,7 @@ func clientOfRequest(rc *fasthttp.RequestCtx) client {
 		quota:      quota.SeriesQuotaOf(rc),
 		importMode: importModeOf(rc),
 		isOperator: id.Role == auth.Admin && id.Scope == nil,
+		address:    xxhash.Sum64(rc.RemoteIP()) ^ xxhash.Sum64(rc.Request.Header.Peek("X-Forwarded-For")),
 	}
 }
 

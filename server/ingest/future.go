@@ -3,7 +3,6 @@ package ingest
 import (
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/server/internal/interleaving"
@@ -12,7 +11,7 @@ import (
 
 // Samples from a clock that is ahead would later be interleaved with the sender's correct ones, which looks like a counter
 // reset at each step. They are rejected. If the server's clock is the wrong one, however, every sender would discard
-// its samples. The rejection is therefore permanent only while other samples confirm the server's clock.
+// its samples. The rejection is therefore permanent only if clockEvidence shows that the sender is wrong.
 
 // These durations are in milliseconds.
 const (
@@ -24,34 +23,6 @@ const (
 
 // errClocksDiffer has the status 503, because the sender must lose nothing if the server's clock is the wrong one.
 var errClocksDiffer = errors.New("the clocks of the sender and the server differ")
-
-// clockEvidence records whether senders agree with the server's clock. It is safe for concurrent use.
-type clockEvidence struct {
-	// confirmedAt is the server's time at the last batch that agreed with it, and doubtedAt that at the last batch that was
-	// ahead by less than maxLead. They are in Unix milliseconds, or 0.
-	confirmedAt, doubtedAt atomic.Int64
-}
-
-// record counts the vote of a batch.
-func (e *clockEvidence) record(now int64, leads sampleLeads) {
-	// The confirmation was for another clock if this one has been set back since.
-	if at := e.confirmedAt.Load(); at > now+clockTolerance {
-		e.confirmedAt.CompareAndSwap(at, 0)
-	}
-
-	switch {
-	case leads.ahead > leads.current:
-		e.doubtedAt.Store(now)
-	case leads.current > 0:
-		e.confirmedAt.Store(now)
-	}
-}
-
-// isConfirmed reports whether the clock is known to be correct. A backlog also agrees with a clock that is behind, at the
-// moment when it passes that time. It then arrives at the times within maxLead, which therefore cancel a confirmation.
-func (e *clockEvidence) isConfirmed(now int64) bool {
-	return e.confirmedAt.Load() != 0 && now-e.doubtedAt.Load() > maxLead
-}
 
 // sampleLeads counts the samples of a batch by their distance from the server's clock.
 type sampleLeads struct {
@@ -93,14 +64,14 @@ func (r *Request) rejectFuture(w *stagedBatch) error {
 
 	now := h.o.Clock.Now().UnixMilli()
 	leads := leadsOf(w.Batch, now, r.assignedTimestamp)
-	h.clockEvidence.record(now, leads)
+	h.clockEvidence.record(r.client.address, now, leads)
 	if leads.tooFar == 0 {
 		return nil
 	}
 
 	lead := fmt.Sprintf("%s is more than %v after the server's time, %s", model.Moment(leads.farthest), maxLead*time.Millisecond, model.Moment(now))
 	switch {
-	case h.clockEvidence.isConfirmed(now):
+	case h.clockEvidence.blames(r.client.address, now):
 		reason := fmt.Errorf("%w: %s; correct the sender's clock, or set max-future", model.ErrTooNew, lead)
 		w.rejectSamples(reason, func(_ int, x interleaving.Sample) bool { return x.T > now+maxLead })
 	case r.source == liveQueue: // A retry would block the messages of all other producers, so they are stored.

@@ -20,6 +20,7 @@ type futureFixture struct {
 	h     *Handler
 	store *store
 	clock *clock.Manual
+	from  string // the address of the sender, as a proxy reports it
 }
 
 func newFutureFixture(t *testing.T, o Options) *futureFixture {
@@ -41,6 +42,7 @@ func (f *futureFixture) send(handle fasthttp.RequestHandler, path string, body [
 	request.Header.SetContentType(typeV1)
 	request.SetRequestURI(path)
 	request.SetBody(body)
+	request.Header.Set("X-Forwarded-For", f.from)
 	if header != "" {
 		request.Header.Set(header, "1")
 	}
@@ -87,7 +89,32 @@ func TestSenderWithFastClockIsRejected(t *testing.T) {
 	require.Equal(t, 400, status)
 }
 
+func (f *futureFixture) writeFrom(address string, lead time.Duration) int {
+	f.from = address
+	return f.write(lead)
+}
+
+func TestClockOfEachSenderIsJudgedSeparately(t *testing.T) {
+	f := newFutureFixture(t, Options{})
+	require.Equal(t, 204, f.writeFrom("192.0.2.1", 0))
+	require.Equal(t, 204, f.writeFrom("192.0.2.2", 5*time.Minute))
+	require.Equal(t, 400, f.writeFrom("192.0.2.1", 11*time.Minute), "it has agreed before")
+
+	for i := range 4 {
+		require.Equal(t, 204, f.writeFrom(fmt.Sprint("198.51.100.", i), 0))
+	}
+	require.Equal(t, 400, f.writeFrom("192.0.2.3", 11*time.Minute), "most senders agree")
+}
+
 func TestSlowServerClockDropsNothing(t *testing.T) {
+	t.Run("with an agent on the same host", func(t *testing.T) {
+		f := newFutureFixture(t, Options{})
+		for range 3 {
+			require.Equal(t, 204, f.writeFrom("127.0.0.1", 0))
+			require.Equal(t, 503, f.writeFrom("192.0.2.1", 15*time.Minute))
+		}
+	})
+
 	t.Run("from the start", func(t *testing.T) {
 		f := newFutureFixture(t, Options{})
 		status, _ := f.send(f.h.writeLineProtocol, "/write", []byte("m value=1"), "")
