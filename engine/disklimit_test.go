@@ -67,10 +67,13 @@ func TestRestoredStoreGetsNoDiskLimit(t *testing.T) {
 	require.Negative(t, db.Retention().Bytes)
 }
 
+// sharedDisk is a sizedDisk of which other programs leave only 10 GiB.
+type sharedDisk struct{ sizedDisk }
+
+func (sharedDisk) Free(string) (uint64, error) { return 10 << 30, nil }
+
 func TestDiskLimitOmitsOtherData(t *testing.T) {
-	mem := vfs.NewMem()
-	mem.SetFree(10 << 30)
-	db, err := Open("data", &Options{FS: sizedDisk{mem, 100 << 30}, Shards: 1, RetentionDiskPercent: 80})
+	db, err := Open("data", &Options{FS: sharedDisk{sizedDisk{vfs.NewMem(), 100 << 30}}, Shards: 1, RetentionDiskPercent: 80})
 	require.NoError(t, err)
 	defer db.Close()
 

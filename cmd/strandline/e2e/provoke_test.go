@@ -47,7 +47,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite, "JobPostponed": crashTierUploads,
 		"WebhookBehind": breakWebhook, "ScrapesSkipped": scrapeTooManyTargets, "DiscoveryFails": breakDiscovery,
 		"RetentionReductionPending": shortenRetention, "RetentionNotApplied": restoreOverSizeLimit, "ObjectsReplaced": restoreSnapshotOfTier,
-		"KafkaSamplesMissing": shareKafkaGroup, "SeriesShared": mergeResources,
+		"KafkaSamplesMissing": shareKafkaGroup, "SeriesShared": mergeResources, "StateMetricsUntrusted": runStateMetricsElsewhere,
 		"NoAlertmanager": discoverNoAlertmanager, "RuleResultsOutdated": sendTooLateForRepair,
 		"RemoteWriteIncomplete": renameFailingDestination, "RemoteWriteMixesMetrics": forwardOwnMetrics,
 		"PrimaryUnreachable": killPrimary, "StandbyStopped": omitSettingOfStandby, "StandbyDiffers": changeSettingOfStandby,
