@@ -6,15 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"time"
 	"unicode/utf8"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/exemplar"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/textparse"
 
 	"github.com/strandline-db/strandline/server/internal/openmetrics"
+	"github.com/strandline-db/strandline/server/internal/starttime"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -29,7 +30,8 @@ const farthest = 1e14
 // ParseOpenMetrics reads OpenMetrics text of any length in pieces of whole lines,
 // with memory for a piece, and hands the samples to emit batch by batch. A batch
 // is valid until emit returns. Samples without a timestamp get defaultTS
-// (milliseconds). Series called _created stay series of their own. Empty lines are passed over.
+// (milliseconds). The _created line of a counter, histogram or summary becomes the start timestamp
+// of its samples. Empty lines are skipped.
 //
 // It fails with ErrMalformed, naming the line, on bad text, on times in milliseconds, and when
 // the closing "# EOF" is missing, which tells a file cut short; what came before has been emitted
@@ -83,6 +85,9 @@ func parseExposition(r io.Reader, open bool, defaultTS int64, out *textBatch) er
 	if open && !ended {
 		return fmt.Errorf("%w: %q is missing after line %d: the input is truncated or in the Prometheus text format; if it is complete and its timestamps are in seconds, add that line", ErrMalformed, openMetricsEnd, no)
 	}
+	if err := p.point.end(out); err != nil {
+		return err
+	}
 	return out.finish()
 }
 
@@ -112,7 +117,10 @@ type exposition struct {
 	out       *textBatch
 	symbols   *labels.SymbolTable
 	families  map[string]*model.Metadata
-	lastType  string // of the family that the next piece begins in
+	lastType  string           // of the family that the next piece begins in
+	family    starttime.Family // of the last TYPE line of OpenMetrics
+	point     metricPoint
+	hashed    []byte // scratch memory
 }
 
 // parser reads whole lines. OpenMetrics wants an end behind them, and no empty ones.
@@ -200,34 +208,63 @@ func (p *exposition) timely(parser textparse.Parser) error {
 
 func yearOf(ms int64) int { return time.UnixMilli(ms).UTC().Year() }
 
+// series processes the current line of a parser, which is a sample or declares a start.
 func (p *exposition) series(parser textparse.Parser) error {
-	_, ts, v := parser.Series()
-	t := p.defaultTS
-	if ts != nil {
-		t = *ts
+	text, ts, _ := parser.Series()
+	role := p.family.Role(text)
+	s := p.sample(parser)
+	if role == starttime.Unrelated {
+		if err := p.point.end(p.out); err != nil {
+			return err
+		}
+		return s.addTo(p.out, 0)
 	}
+
+	var metric uint64
+	metric, p.hashed = starttime.MetricHash(p.hashed, s.labels, commonmodel.MetricType(p.lastType))
+	if p.point.Add(metric, s.t, ts != nil) {
+		if err := p.point.release(p.out); err != nil {
+			return err
+		}
+		p.point.start = 0
+	}
+
+	if role == starttime.Created {
+		p.point.start = starttime.FromSeconds(s.v)
+	} else if p.point.hold(s) {
+		return nil
+	}
+	return p.point.release(p.out)
+}
+
+// sample returns the current line of a parser.
+func (p *exposition) sample(parser textparse.Parser) textSample {
+	_, ts, v := parser.Series()
+	s := textSample{t: p.defaultTS, v: v}
+	if ts != nil {
+		s.t = *ts
+	}
+
 	var ls labels.Labels
 	parser.Labels(&ls)
-	if ok, err := p.out.begin(ls); !ok {
-		return err
-	}
-	d := p.out.d
-	d.add(t, math.Float64bits(v), 0)
-	var ex exemplar.Exemplar
-	for parser.Exemplar(&ex) {
-		e := model.Exemplar{T: t, Value: ex.Value, Labels: model.AppendKey(nil, openmetrics.UnescapeExemplar(ex.Labels))}
-		if ex.HasTs {
-			e.T = ex.Ts
+	s.labels = ls
+
+	var e exemplar.Exemplar
+	if parser.Exemplar(&e) { // A line has at most one.
+		s.exemplar = &model.Exemplar{T: s.t, Value: e.Value, Labels: model.AppendKey(nil, openmetrics.UnescapeExemplar(e.Labels))}
+		if e.HasTs {
+			s.exemplar.T = e.Ts
 		}
-		d.batch.Exemplars = append(d.batch.Exemplars, e)
-		p.out.size += len(e.Labels)
-		ex = exemplar.Exemplar{}
 	}
-	return p.out.end()
+	return s
 }
 
 // describe adds to what is known of a family, and passes it on as far as known.
 func (p *exposition) describe(parser textparse.Parser, entry textparse.Entry) error {
+	if err := p.point.end(p.out); err != nil {
+		return err
+	}
+
 	var name, text []byte
 	typ := ""
 	switch entry {
@@ -253,7 +290,11 @@ func (p *exposition) describe(parser textparse.Parser, entry textparse.Entry) er
 	}
 	switch entry {
 	case textparse.EntryType:
-		m.Type, p.lastType = typ, typ
+		m.Type = typ
+		p.lastType = typ
+		if p.open {
+			p.family = starttime.NewFamily(m.Metric, commonmodel.MetricType(typ))
+		}
 	case textparse.EntryHelp:
 		m.Help = string(text)
 	default:

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/strandline-db/strandline/server/internal/protohistogram"
+	"github.com/strandline-db/strandline/server/internal/starttime"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // Decoding a Metric message of empty buckets or exemplars takes this much memory per byte, and is
@@ -214,7 +214,7 @@ func (p *familyParser) addHistogram(h *dto.Histogram, hint histogram.CounterRese
 func (p *familyParser) addNativeHistogram(h *dto.Histogram, hint histogram.CounterResetHint) error {
 	s := protohistogram.Native(h, hint)
 	s.T = p.t
-	s.ST = p.storedStart(h.CreatedTimestamp)
+	s.ST = starttime.FromProtobuf(h.CreatedTimestamp)
 	if err := validate(&s); err != nil {
 		p.out.reject(model.AppendKey(nil, p.series("")), errHistogram(&s, err))
 		return p.out.budget.expand(int64(costRejection + len(p.name)))
@@ -228,11 +228,6 @@ func (p *familyParser) addNativeHistogram(h *dto.Histogram, hint histogram.Count
 		p.addExemplar(e)
 	}
 	return p.out.end()
-}
-
-// storedStart returns the start timestamp to store for a sample of the current metric.
-func (p *familyParser) storedStart(created *timestamppb.Timestamp) int64 {
-	return temporality.Record(temporality.Cumulative, p.t, millisecondsOf(created))
 }
 
 func millisecondsOf(t *timestamppb.Timestamp) int64 {
@@ -255,7 +250,7 @@ func (p *familyParser) addFloat(suffix string, v float64, created *timestamppb.T
 	if ok, err := p.begin(suffix, extra...); !ok {
 		return err
 	}
-	p.out.d.add(p.t, math.Float64bits(v), p.storedStart(created))
+	p.out.d.add(p.t, math.Float64bits(v), starttime.FromProtobuf(created))
 	if e != nil {
 		p.addExemplar(e)
 	}
