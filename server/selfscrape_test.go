@@ -19,6 +19,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -77,6 +78,31 @@ func TestSelfScrape(t *testing.T) {
 			t.Errorf("%s is missing in\n%s", w, strings.Join(first, "\n"))
 		}
 	}
+}
+
+func TestSelfScrapeStoresDeclaredStarts(t *testing.T) {
+	created := time.UnixMilli(500)
+	desc := func(name string) *prometheus.Desc { return prometheus.NewDesc(name, "", nil, nil) }
+	reg := prometheus.NewRegistry()
+	reg.MustRegister(prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
+		ch <- prometheus.MustNewConstMetric(desc("a_undeclared_total"), prometheus.CounterValue, 1)
+		ch <- prometheus.MustNewConstMetricWithCreatedTimestamp(desc("c_total"), prometheus.CounterValue, 1, created)
+		ch <- prometheus.MustNewConstHistogramWithCreatedTimestamp(desc("h"), 1, 1, map[float64]uint64{1: 1}, created)
+		ch <- prometheus.MustNewConstNativeHistogram(desc("n"), 1, 1, map[int]int64{1: 1}, nil, 0, 0, 0.001, created)
+		ch <- prometheus.MustNewConstSummaryWithCreatedTimestamp(desc("s"), 1, 1, nil, created)
+	}))
+	families, err := reg.Gather()
+	require.NoError(t, err)
+
+	b := newFamilyBatch(1000, labels.EmptyLabels())
+	for _, f := range families {
+		b.addFamily(f)
+	}
+	addStaleMarkers(&b.Batch, []string{string(b.Series[0].Key)}, 2000)
+
+	start := temporality.Record(temporality.Cumulative, 1000, 500)
+	require.Equal(t, []int64{0, start, start, start, start, start, start, start, 0}, b.ST)
+	require.Equal(t, start, b.Hist[0].ST)
 }
 
 type refusing struct{}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/internal/protohistogram"
+	"github.com/strandline-db/strandline/server/internal/starttime"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -93,6 +95,7 @@ func (b *familyBatch) addNativeHistogram(f *dto.MetricFamily, m *dto.Metric) {
 		return
 	}
 	sample.T = b.timestamp(m)
+	sample.ST = storedStart(m)
 	n := len(b.Hist)
 	b.Hist = append(b.Hist, sample)
 	b.addSeries(m, model.BatchSeries{Key: b.key(f.GetName(), m), From: len(b.T), To: len(b.T), HFrom: n, HTo: n + 1})
@@ -105,11 +108,12 @@ func validateHistogram(s model.HistogramSample) error {
 	return s.FH.Validate()
 }
 
-// addFloat adds one sample. m supplies its labels and timestamp, and may be nil.
+// addFloat adds one sample. m supplies its labels and timestamps, and may be nil.
 func (b *familyBatch) addFloat(name string, m *dto.Metric, v float64, extra ...labels.Label) {
 	n := len(b.T)
 	b.T = append(b.T, b.timestamp(m))
 	b.V = append(b.V, v)
+	b.ST = append(b.ST, storedStart(m))
 	b.addSeries(m, model.BatchSeries{Key: b.key(name, m, extra...), From: n, To: n + 1})
 }
 
@@ -125,6 +129,12 @@ func (b *familyBatch) timestamp(m *dto.Metric) int64 {
 		return t
 	}
 	return b.t
+}
+
+// storedStart returns the start timestamp that a metric declares, as it is stored, or 0. m may be nil.
+func storedStart(m *dto.Metric) int64 {
+	created := cmp.Or(m.GetCounter().GetCreatedTimestamp(), m.GetSummary().GetCreatedTimestamp(), m.GetHistogram().GetCreatedTimestamp())
+	return starttime.FromProtobuf(created)
 }
 
 // key returns the key of a series. As in Prometheus, a label of m that the target also has gets the prefix "exported_".
