@@ -29,7 +29,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// differentialScrapeConfig sets the limits explicitly, because their defaults differ.
+// differentialScrapeConfig sets the limits explicitly, because their defaults differ. So do those of scrape_protocols, for
+// which the third argument is an optional line.
 const differentialScrapeConfig = `
 global: {scrape_interval: 500ms, body_size_limit: 1MB, sample_limit: 1000}
 scrape_configs:
@@ -39,12 +40,14 @@ scrape_configs:
   relabel_configs: [{source_labels: [__address__], regex: dropped, action: drop}, {target_label: relabeled, replacement: "yes"}]
   metric_relabel_configs: [{source_labels: [__name__], regex: summary_seconds_sum, action: drop}]
 - job_name: openmetrics
+  %[3]s
   file_sd_configs: [{files: [targets.json], refresh_interval: 1s}]
 - job_name: native
   scrape_native_histograms: true
   always_scrape_classic_histograms: true
   http_sd_configs: [{url: "http://%[1]s/discovery"}]
 - job_name: converted
+  %[3]s
   convert_classic_histograms_to_nhcb: true
   extra_scrape_metrics: true
   static_configs: [{targets: [%[1]q]}]
@@ -240,7 +243,7 @@ func TestScrapesLikePrometheus(t *testing.T) {
 	awaitReady(t, start(t, nodeExporter, "--web.listen-address="+node, "--web.disable-exporter-metrics", "--collector.disable-defaults",
 		"--collector.cpu", "--collector.meminfo", "--collector.uname"), "http://"+node+"/metrics")
 	config, targets, target := filepath.Join(dir, "prometheus.yml"), filepath.Join(dir, "targets.json"), e.Listener.Addr().String()
-	write(t, config, fmt.Sprintf(differentialScrapeConfig, target, node))
+	write(t, config, fmt.Sprintf(differentialScrapeConfig, target, node, "scrape_protocols: [OpenMetricsText1.0.0]"))
 	write(t, targets, fmt.Sprintf(`[{"targets": [%q]}]`, target))
 	prom, s := "http://"+promAddr, serve(t, t.TempDir(), "--scrape-config", config)
 	awaitReady(t, start(t, binary, "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+promAddr,
@@ -347,7 +350,7 @@ func TestReleasedScrapesContinue(t *testing.T) {
 	awaitReady(t, start(t, needNodeExporter(t), "--web.listen-address="+node, "--web.disable-exporter-metrics", "--collector.disable-defaults",
 		"--collector.cpu", "--collector.meminfo", "--collector.uname"), "http://"+node+"/metrics")
 	dir, config, target := t.TempDir(), filepath.Join(t.TempDir(), "prometheus.yml"), e.Listener.Addr().String()
-	write(t, config, fmt.Sprintf(differentialScrapeConfig, target, node))
+	write(t, config, fmt.Sprintf(differentialScrapeConfig, target, node, ""))
 	write(t, filepath.Join(filepath.Dir(config), "targets.json"), fmt.Sprintf(`[{"targets": [%q]}]`, target))
 	var want map[string]string
 	for _, binary := range []string{*latest, program, *latest} {
@@ -358,7 +361,10 @@ func TestReleasedScrapesContinue(t *testing.T) {
 		awaitValue(t, base, fmt.Sprintf("sum(up and timestamp(up) > %d)", began.Unix()+1), "7")
 		require.EventuallyWithT(t, func(c *assert.CollectT) {
 			got := latestValues(c, base)
-			maps.DeleteFunc(got, func(series, _ string) bool { return strings.Contains(series, `"scrape_series_added"`) })
+			maps.DeleteFunc(got, func(series, _ string) bool {
+				// The size depends on the format that each release prefers.
+				return strings.Contains(series, `"scrape_series_added"`) || strings.Contains(series, `"scrape_body_size_bytes"`)
+			})
 			if want == nil {
 				want = got
 			}

@@ -41,7 +41,7 @@ const stateMetricsJob = "kubernetes/kube-state-metrics"
 // sockets, but the caller must check the files that they refer to.
 func (c *Config) LoadAdded(jobs []*config.ScrapeConfig) (*Config, error) {
 	added := &Config{Global: c.Global, Jobs: map[string]*config.ScrapeConfig{}, Digests: map[string]uint64{}, Clients: map[string]*http.Client{},
-		VersionLimits: map[string]Limits{}, dial: c.dial}
+		VersionLimits: map[string]Limits{}, DefaultProtocols: map[string]bool{}, dial: c.dial}
 	if c.sources.File == "" {
 		added.Global.ScrapeInterval = model.Duration(addedInterval)
 	}
@@ -68,6 +68,7 @@ func (c *Config) With(added ...*Config) *Config {
 	out.Digests = maps.Clone(c.Digests)
 	out.Clients = maps.Clone(c.Clients)
 	out.VersionLimits = maps.Clone(c.VersionLimits)
+	out.DefaultProtocols = maps.Clone(c.DefaultProtocols)
 	out.Added = map[string]bool{}
 	out.JobPrecedence = map[string]Precedence{stateMetricsJob: Fallback}
 	for _, a := range added {
@@ -75,6 +76,7 @@ func (c *Config) With(added ...*Config) *Config {
 			out.Jobs[name] = job
 			out.Digests[name] = a.Digests[name]
 			out.VersionLimits[name] = a.VersionLimits[name]
+			out.DefaultProtocols[name] = a.DefaultProtocols[name]
 			out.Clients[name] = a.Clients[name]
 			out.Added[name] = true
 			out.JobPrecedence[name] = a.Precedence

@@ -1,6 +1,7 @@
 package promconfig
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -51,4 +52,18 @@ func TestKubernetesDiscoveryOutsideOfPod(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, c.Warnings, 1)
 	require.Contains(t, c.Warnings[0], "outside of a pod")
+}
+
+func TestDefaultProtocols(t *testing.T) {
+	const jobs = "[{job_name: %[1]sdefault}, {job_name: %[1]sexplicit, scrape_protocols: [OpenMetricsText1.0.0]}]"
+	for global, isDefault := range map[string]bool{"{}": true, "{scrape_protocols: [PrometheusText0.0.4]}": false} {
+		files, err := load(t, Sources{}, fmt.Sprintf("{global: %s, scrape_configs: %s}", global, fmt.Sprintf(jobs, "")))
+		require.NoError(t, err)
+		added, err := files.LoadAdded(decodeJobs(t, fmt.Sprintf(jobs, "added-")))
+		require.NoError(t, err)
+
+		c := files.With(added)
+		require.Equal(t, map[string]bool{"default": isDefault, "explicit": false, "added-default": isDefault, "added-explicit": false}, c.DefaultProtocols)
+		require.NotContains(t, c.Jobs["default"].ScrapeProtocols, config.PrometheusProto, "the job must equal that of a node of 0.8.0")
+	}
 }

@@ -89,6 +89,9 @@ type Config struct {
 	// VersionLimits has the limits that release 0.6.0 gives each job, which ignore Sources.DefaultBodyBytes. Nodes compare jobs
 	// with these, because a node whose job differs from that of the others gets none of its targets.
 	VersionLimits map[string]Limits
+	// DefaultProtocols has the jobs for which neither they nor global set scrape_protocols. The jobs themselves keep Prometheus'
+	// default, because nodes of different releases compare them.
+	DefaultProtocols map[string]bool
 
 	sources Sources
 	dial    commonconfig.DialContextFunc // see WithDialer
@@ -97,13 +100,14 @@ type Config struct {
 // Load reads and validates a configuration, including the files that scrape_config_files lists.
 func Load(s Sources) (*Config, error) {
 	c := &Config{
-		FileJobs:      map[string]string{},
-		Global:        config.DefaultGlobalConfig,
-		Jobs:          map[string]*config.ScrapeConfig{},
-		Digests:       map[string]uint64{},
-		Clients:       map[string]*nethttp.Client{},
-		VersionLimits: map[string]Limits{},
-		sources:       s,
+		FileJobs:         map[string]string{},
+		Global:           config.DefaultGlobalConfig,
+		Jobs:             map[string]*config.ScrapeConfig{},
+		Digests:          map[string]uint64{},
+		Clients:          map[string]*nethttp.Client{},
+		VersionLimits:    map[string]Limits{},
+		DefaultProtocols: map[string]bool{},
+		sources:          s,
 	}
 	setting := "scrape-config"
 	if s.Whole {
@@ -317,16 +321,20 @@ func InlineCredentials(c *commonconfig.HTTPClientConfig) string {
 }
 
 func (c *Config) addJob(job *config.ScrapeConfig) error {
+	// Validate sets the protocols, and rejects a nil job.
+	defaultProtocols := job != nil && job.ScrapeProtocols == nil && c.Global.ScrapeProtocols == nil
 	if err := job.Validate(c.Global); err != nil {
 		return err
 	}
 	if c.Jobs[job.JobName] != nil {
 		return fmt.Errorf("the job name %q is used more than once; rename one of the jobs", job.JobName)
 	}
+
 	hash := fnv.New64a()
 	err := yaml.NewEncoder(hash).Encode(job)
 	c.Jobs[job.JobName] = job
 	c.Digests[job.JobName] = hash.Sum64()
+	c.DefaultProtocols[job.JobName] = defaultProtocols
 	return err
 }
 

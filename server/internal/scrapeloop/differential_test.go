@@ -33,6 +33,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 var seeds = flag.Uint64("seeds", 50, "number of scenarios of TestSameAsPrometheus")
@@ -56,11 +57,14 @@ func newContents() contents {
 	return contents{samples: map[string]map[int64]string{}, exemplars: map[string]bool{}}
 }
 
-func (c contents) add(series labels.Labels, t int64, v float64, h *histogram.FloatHistogram) {
+func (c contents) add(series labels.Labels, t, start int64, v float64, h *histogram.FloatHistogram) {
 	text := fmt.Sprintf("%v (%x)", v, math.Float64bits(v))
 	if h != nil {
 		v = h.Sum
 		text = fmt.Sprint(h.Schema, h.Copy().Compact(0))
+	}
+	if start != 0 {
+		text += fmt.Sprint(" since ", start)
 	}
 	if value.IsStaleNaN(v) {
 		text = stale
@@ -123,13 +127,13 @@ func (s *memoryStorage) Commit(r *scrapepage.Result) {
 	for _, entry := range b.Series {
 		series := model.KeyLabels(entry.Key)
 		for i := entry.From; i < entry.To; i++ {
-			s.add(series, b.T[i], b.V[i], nil)
+			s.add(series, b.T[i], temporality.Start(b.StartAt(i)), b.V[i], nil)
 		}
 		for _, h := range b.Hist[entry.HFrom:entry.HTo] {
 			if h.H != nil {
 				h.FH = h.H.ToFloat(nil)
 			}
-			s.add(series, h.T, 0, h.FH)
+			s.add(series, h.T, temporality.Start(h.ST), 0, h.FH)
 		}
 		for _, e := range b.Exemplars[entry.EFrom:entry.ETo] {
 			s.addExemplar(series, model.KeyLabels(e.Labels), e.T, e.Value)
@@ -207,10 +211,13 @@ func startScenario(t *testing.T, seed uint64) *scenario {
 	headOptions.StripeSize = 16
 	headOptions.EnableExemplarStorage = true
 	headOptions.MaxExemplars.Store(5000)
+	headOptions.EnableSTStorage.Store(true)
+	headOptions.EnableHistogramSTEncoding.Store(true)
+	headOptions.FloatChunkEncoding.Store(uint32(chunkenc.EncXOR2))
 	s.head, err = tsdb.NewHead(nil, nil, nil, nil, headOptions, nil)
 	require.NoError(t, err)
 	require.NoError(t, s.head.Init(0))
-	options := &scrape.Options{DiscoveryReloadOnStartup: true, HTTPClientOptions: []commonconfig.HTTPClientOption{dial}}
+	options := &scrape.Options{DiscoveryReloadOnStartup: true, ParseST: true, HTTPClientOptions: []commonconfig.HTTPClientOption{dial}}
 	*(*string)(reflect.ValueOf(options).Elem().FieldByName("fqdn").Addr().UnsafePointer()) = "host"
 	s.theirs, err = scrape.NewManager(options, nil, nil, nil, s.head, prometheus.NewRegistry())
 	require.NoError(t, err)
@@ -267,7 +274,8 @@ scrape_configs:
 		return c, map[string][]*targetgroup.Group{"a job": c.ScrapeConfigs[0].ServiceDiscoveryConfigs[0].(discovery.StaticConfig)}
 	}
 	c, groups := load("")
-	s.ours.Apply(map[string]Job{"a job": {c.ScrapeConfigs[0], func(string) (*http.Client, error) { return s.client, nil }}}, c.GlobalConfig.ExternalLabels)
+	client := func(string) (*http.Client, error) { return s.client, nil }
+	s.ours.Apply(map[string]Job{"a job": {Config: c.ScrapeConfigs[0], Client: client}}, c.GlobalConfig.ExternalLabels)
 	s.ours.Sync(groups)
 
 	// Earlier releases ran Prometheus' manager with these labels, so this also compares the schedule with theirs.
@@ -339,10 +347,10 @@ func (s *scenario) theirContents() contents {
 		for kind := it.Next(); kind != chunkenc.ValNone && isMain(set.At().Labels()); kind = it.Next() {
 			if kind == chunkenc.ValFloat {
 				at, v := it.At()
-				c.add(set.At().Labels(), at, v, nil)
+				c.add(set.At().Labels(), at, it.AtST(), v, nil)
 			} else {
 				at, h := it.AtFloatHistogram(nil)
-				c.add(set.At().Labels(), at, 0, h)
+				c.add(set.At().Labels(), at, it.AtST(), 0, h)
 			}
 		}
 	}
@@ -412,7 +420,7 @@ func removeOvertakenMarkers(ours, theirs contents, t int64) {
 	}
 }
 
-// TestSameAsPrometheus compares the requests, samples, stale markers, exemplars, metadata and errors of both scrapers.
+// TestSameAsPrometheus compares the requests, samples, starts, stale markers, exemplars, metadata and errors of both scrapers.
 //
 //tier:long
 func TestSameAsPrometheus(t *testing.T) {

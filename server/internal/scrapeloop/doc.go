@@ -4,6 +4,7 @@
 // sends the request (request.go), lets package scrapepage read the response, and passes the result to the [Storage]. The
 // labels of targets, the requests, the schedule and the prometheus_target_* metrics (metrics.go) are the same as in
 // Prometheus, which the differential test verifies. With many targets, the requests start in groups (schedule.go).
+// A job without scrape_protocols prefers protobuf for its start timestamps, and falls back to text (negotiation.go).
 //
 // The caller provides discovery, the HTTP clients, the memory limit and the stale markers of removed targets.
 //

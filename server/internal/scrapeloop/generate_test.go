@@ -102,6 +102,10 @@ func (p page) family(name string, kind dto.MetricType, n int, metric func(id int
 			m := metric(id)
 			m.Label = append(m.Label, labelPairs("id", fmt.Sprint(id))...)
 			m.TimestampMs = timestamp
+			// The conversion gives a histogram the timestamp of the next line, and only Prometheus skips a _created line first.
+			if timestamp != nil && m.Histogram != nil {
+				m.Histogram.CreatedTimestamp = nil
+			}
 			f.Metric = append(f.Metric, m)
 		}
 	}
@@ -114,8 +118,16 @@ func (p page) gauges(name string, n int, pairs ...string) *dto.MetricFamily {
 	})
 }
 
+// created returns a start that differs between metrics, and changes every ten scrapes. One metric has none.
+func (p page) created(id int) *timestamppb.Timestamp {
+	if id == 3 {
+		return nil
+	}
+	return timestamppb.New(p.now.Truncate(10 * interval).Add(-time.Minute - time.Duration(id)*250*time.Millisecond))
+}
+
 func (p page) counter(id int) *dto.Metric {
-	c := &dto.Counter{Value: p.value(), CreatedTimestamp: timestamppb.New(time.Unix(1000, 0))}
+	c := &dto.Counter{Value: p.value(), CreatedTimestamp: p.created(id)}
 	switch id {
 	case 0:
 		c.Exemplar = p.exemplar(1)
@@ -131,6 +143,7 @@ func (p page) histogram(id int) *dto.Metric {
 		{UpperBound: new(0.5), CumulativeCount: new(n), Exemplar: p.exemplar(0.25)},
 		{UpperBound: new(1.0), CumulativeCount: new(2 * n)},
 	}}
+	h.CreatedTimestamp = p.created(id)
 	if id == 3 && p.oneIn(4) {
 		h.Bucket = append(h.Bucket, &dto.Bucket{UpperBound: new(10.0), CumulativeCount: new(3 * n)})
 	}
@@ -147,8 +160,8 @@ func (p page) histogram(id int) *dto.Metric {
 	return &dto.Metric{Histogram: h}
 }
 
-func (p page) summary(int) *dto.Metric {
-	return &dto.Metric{Summary: &dto.Summary{SampleCount: new(uint64(3)), SampleSum: p.value(),
+func (p page) summary(id int) *dto.Metric {
+	return &dto.Metric{Summary: &dto.Summary{SampleCount: new(uint64(3)), SampleSum: p.value(), CreatedTimestamp: p.created(id),
 		Quantile: []*dto.Quantile{{Quantile: new(0.5), Value: p.value()}, {Quantile: new(1.0), Value: p.value()}}}}
 }
 

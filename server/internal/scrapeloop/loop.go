@@ -24,6 +24,7 @@ type loop struct {
 	target            *Target
 	interval, timeout time.Duration
 	stopped           chan struct{}
+	fallback          textFallback
 }
 
 func newLoop(s *shared, current *atomic.Pointer[settings], logger *slog.Logger, target *Target) *loop {

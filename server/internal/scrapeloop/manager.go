@@ -59,6 +59,8 @@ type Transaction interface {
 // Job is a scrape job. It must not be modified after Apply.
 type Job struct {
 	Config *config.ScrapeConfig
+	// DefaultProtocols means that the user has not set scrape_protocols, so that protobuf can be preferred.
+	DefaultProtocols bool
 	// Client returns the HTTP client for a scrape. socket is the path of the target's Unix socket, if it has one.
 	Client func(socket string) (*http.Client, error)
 }

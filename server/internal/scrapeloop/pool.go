@@ -28,8 +28,9 @@ type pool struct {
 // settings are what the loops of a pool read before each scrape. They are immutable.
 type settings struct {
 	Job
-	accept string // the Accept header
-	err    error  // fails all scrapes
+	accept         string // the Accept header
+	acceptProtobuf string // replaces it if prefersProtobuf
+	err            error  // fails all scrapes
 }
 
 // listing has the targets of a pool. It is immutable.
@@ -50,7 +51,12 @@ func newPool(s *shared, job Job) *pool {
 
 // configure replaces the settings, for a number of targets.
 func (p *pool) configure(job Job, targets int) {
-	s := &settings{Job: job, accept: acceptHeader(job.Config)}
+	s := &settings{
+		Job:            job,
+		accept:         acceptHeader(job.Config, job.Config.ScrapeProtocols, false),
+		acceptProtobuf: acceptHeader(job.Config, config.DefaultProtoFirstScrapeProtocols, true),
+	}
+
 	limit := job.Config.TargetLimit
 	if limit > 0 && uint(targets) > limit {
 		s.err = fmt.Errorf("target_limit exceeded (number of targets: %d, limit: %d)", targets, limit)

@@ -105,17 +105,25 @@ func (b *Batch) timeOf(entry int32) int64 {
 	return b.Hist[e.HFrom].T
 }
 
-func (b *Batch) addFloat(key []byte, time int64, v float64) {
+// addFloat adds an entry with one sample. ST stays empty until a sample has a start.
+func (b *Batch) addFloat(key []byte, time, start int64, v float64) {
 	n := len(b.T)
+	if start != 0 && len(b.ST) == 0 {
+		b.ST = append(slices.Grow(b.ST, cap(b.T)), make([]int64, n)...)
+	}
+	if start != 0 || len(b.ST) > 0 {
+		b.ST = append(b.ST, start)
+	}
+
 	b.Series = append(b.Series, model.BatchSeries{Key: key, From: n, To: n + 1})
 	b.T = append(b.T, time)
 	b.V = append(b.V, v)
 }
 
-func (b *Batch) addHistogram(key []byte, time int64, e *extra) {
+func (b *Batch) addHistogram(key []byte, time, start int64, e *extra) {
 	n := len(b.Hist)
 	b.Series = append(b.Series, model.BatchSeries{Key: key, HFrom: n, HTo: n + 1})
-	b.Hist = append(b.Hist, model.HistogramSample{T: time, H: e.h, FH: e.fh})
+	b.Hist = append(b.Hist, model.HistogramSample{T: time, ST: start, H: e.h, FH: e.fh})
 }
 
 // addExemplars adds exemplars to the last entry.
@@ -128,6 +136,6 @@ func (b *Batch) addExemplars(exemplars []model.Exemplar) {
 
 // addMarker must follow all samples, because it adds no reference.
 func (b *Batch) addMarker(s *series, time int64) {
-	b.addFloat(b.key(s), time, math.Float64frombits(value.StaleNaN))
+	b.addFloat(b.key(s), time, 0, math.Float64frombits(value.StaleNaN))
 	b.Markers++
 }

@@ -19,6 +19,8 @@ type Response struct {
 	ContentType     string
 	ContentEncoding string
 	Body            io.Reader
+	// ReplacesText means that protobuf was requested in place of text. The scrape then fails if text could have other series.
+	ReplacesText bool
 }
 
 // body decompresses a response and limits its size. After an error, it reads nothing more.

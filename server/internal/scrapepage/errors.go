@@ -13,3 +13,6 @@ var (
 	// ErrLabelLimit means that a series exceeds label_limit, label_name_length_limit or label_value_length_limit.
 	ErrLabelLimit = errors.New("limit exceeded")
 )
+
+// errDiffersFromText is the error for Response.ReplacesText. In OpenMetrics, the totals end in _gcount and _gsum.
+var errDiffersFromText = errors.New("a gauge histogram has different series in protobuf and in text; set scrape_protocols")

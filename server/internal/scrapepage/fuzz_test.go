@@ -15,25 +15,28 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/starttime"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // reference parses whole responses with Prometheus' parser. Like Prometheus, it keeps the labels of the lines that it knows.
+// It has no starts for OpenMetrics, because that parser assigns them only in well-formed responses.
 type reference struct {
 	known map[string]labels.Labels
 	help  map[string]string
 }
 
-func describeSample(key string, time int64, v float64, exemplars int) string {
-	return fmt.Sprintf("%q %d %x %d", key, time, math.Float64bits(v), exemplars)
+func describeSample(key string, time, start int64, v float64, exemplars int) string {
+	return fmt.Sprintf("%q %d %d %x %d", key, time, start, math.Float64bits(v), exemplars)
 }
 
 func (r *reference) parse(body []byte, contentType string, now int64) (samples []string, ok bool) {
 	if len(body) == 0 {
 		return nil, true
 	}
-	p, _ := textparse.New(bytes.Clone(body), contentType, nil, textparse.ParserOptions{})
+	p, _ := textparse.New(bytes.Clone(body), contentType, nil, textparse.ParserOptions{IgnoreNativeHistograms: true})
 	seen := map[string]labels.Labels{}
+	var family starttime.Family
 	for {
 		entry, err := p.Next()
 		switch {
@@ -43,13 +46,19 @@ func (r *reference) parse(body []byte, contentType string, now int64) (samples [
 		case err != nil:
 			return nil, false
 		case entry == textparse.EntryHelp:
-			family, help := p.Help()
-			r.help[string(family)] = string(help)
+			name, help := p.Help()
+			r.help[string(name)] = string(help)
+		case entry == textparse.EntryType && contentType == openMetricsType:
+			name, metricType := p.Type()
+			family = starttime.NewFamily(string(name), metricType)
 		}
 		if entry != textparse.EntrySeries {
 			continue
 		}
 		text, timestamp, v := p.Series()
+		if family.Role(text) == starttime.Created {
+			continue
+		}
 		ls, repeated := seen[string(text)]
 		known := repeated
 		if !known {
@@ -79,17 +88,24 @@ func (r *reference) parse(body []byte, contentType string, now int64) (samples [
 		for p.Exemplar(&exemplar.Exemplar{}) {
 			exemplars++
 		}
-		samples = append(samples, describeSample(string(model.AppendKey(nil, ls)), time, v, exemplars))
+		var start int64
+		if contentType == protobufType {
+			start = starttime.FromMilliseconds(p.StartTimestamp())
+		}
+		samples = append(samples, describeSample(string(model.AppendKey(nil, ls)), time, start, v, exemplars))
 	}
 }
 
-func describeResult(r *Result) (samples []string) {
+func describeResult(r *Result, contentType string) (samples []string) {
 	for _, x := range r.samples {
+		if contentType == openMetricsType {
+			x.start = 0
+		}
 		exemplars := 0
 		if x.extra > 0 {
 			exemplars = r.extras[x.extra-1].to - r.extras[x.extra-1].from
 		}
-		samples = append(samples, describeSample(string(r.page.lines.lines[x.line].value.appendKey(nil)), x.time, x.value, exemplars))
+		samples = append(samples, describeSample(string(r.page.lines.lines[x.line].value.appendKey(nil)), x.time, x.start, x.value, exemplars))
 	}
 	return samples
 }
@@ -105,6 +121,7 @@ func FuzzStream(f *testing.F) {
 		"", "#", "# EOF", "\x00", "a 1\x00", "# HELP a Text.\n\x00a 1", "# TYPE h histogram\n\x00a 1",
 		"# HELP \"a\nb\" c", "# HELP a Other.\n# HELP a Text.", " # HELP a Other.", "\t#", " # EOF",
 		"# TYPE h histogram\nh_bucket{le=\"2\"} 1", "# TYPE s summary\na{b=\"\n\",quantile=\"1\"} 1", "h_bucket{le=\"1\"} 2",
+		"# TYPE a counter\na_total 1\na_created 2", "# TYPE a counter\na_created 1 2 # {b=\"c\"} 1\n# TYPE b gauge\na_created 2",
 	} {
 		for formats := range uint8(4) {
 			f.Add([]byte(first), []byte(lines+"\na 7\n# EOF\n"), formats, uint8(30))
@@ -141,7 +158,7 @@ func (f *fixture) matches(t *testing.T, ref *reference, body []byte, contentType
 	ref.help = map[string]string{}
 	want, ok := ref.parse(body, contentType, r.Time)
 	require.Equal(t, ok, r.Err == nil, "response %d: %v", number, r.Err)
-	require.Equal(t, want, describeResult(r), "response %d", number)
+	require.Equal(t, want, describeResult(r, contentType), "response %d", number)
 	if !ok {
 		clear(ref.help)
 	}

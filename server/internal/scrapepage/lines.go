@@ -8,27 +8,24 @@ import (
 
 // lineID identifies a text without storing it.
 type lineID struct {
-	low, high uint64
-	length    uint32
+	low    uint64
+	high   uint32
+	length uint32
 }
 
 // hasher has random seeds, so that a target cannot construct two lines with the same ID.
 type hasher struct{ low, high maphash.Seed }
 
 func (h hasher) id(text []byte) lineID {
-	return lineID{maphash.Bytes(h.low, text), maphash.Bytes(h.high, text), uint32(len(text))}
+	return lineID{maphash.Bytes(h.low, text), uint32(maphash.Bytes(h.high, text)), uint32(len(text))}
 }
 
-// line is an entry of a lineTable. It has the fields of a lineID without their padding.
+// line is an entry of a lineTable.
 type line[T any] struct {
-	low, high uint64
-	length    uint32
-	rank      uint32 // 1 for the first distinct line of the current response, and so on; 0 if it has not occurred
-	value     T
-}
-
-func (l *line[T]) is(id lineID) bool {
-	return l.low == id.low && l.high == id.high && l.length == id.length
+	id     lineID
+	rank   uint32 // 1 for the first distinct line of the current response, and so on; 0 if it has not occurred
+	metric uint32 // the low bits of the starttime.MetricHash of a sample
+	value  T
 }
 
 // lineTable has the lines of the last response in their order. While a response is read, its new lines follow them.
@@ -47,25 +44,29 @@ func (t *lineTable[T]) expectedLength() int {
 	if t.next >= len(t.lines) {
 		return 0
 	}
-	return int(t.lines[t.next].length)
+	return int(t.lines[t.next].id.length)
 }
 
 // isExpected reports whether the line at position t.next has an ID.
 func (t *lineTable[T]) isExpected(id lineID) bool {
-	return t.next < len(t.lines) && t.lines[t.next].is(id)
+	return t.next < len(t.lines) && t.lines[t.next].id == id
 }
 
 // find returns the position of a line, or -1.
-func (t *lineTable[T]) find(id lineID) int {
-	if t.isExpected(id) {
-		return t.next
+func (t *lineTable[T]) find(id lineID) int { return t.findFrom(t.next, id) }
+
+// findFrom is find for a line that is expected at a position.
+func (t *lineTable[T]) findFrom(expected int, id lineID) int {
+	if expected < len(t.lines) && t.lines[expected].id == id {
+		return expected
 	}
+
 	if t.index == nil {
 		t.buildIndex()
 	}
 	mask := uint64(len(t.index) - 1)
 	for slot := id.low & mask; t.index[slot] != 0; slot = (slot + 1) & mask {
-		if position := int(t.index[slot] - 1); t.lines[position].is(id) {
+		if position := int(t.index[slot] - 1); t.lines[position].id == id {
 			return position
 		}
 	}
@@ -82,7 +83,7 @@ func (t *lineTable[T]) buildIndex() {
 
 func (t *lineTable[T]) addToIndex(position int) {
 	mask := uint64(len(t.index) - 1)
-	slot := t.lines[position].low & mask
+	slot := t.lines[position].id.low & mask
 	for t.index[slot] != 0 {
 		slot = (slot + 1) & mask
 	}
@@ -105,11 +106,11 @@ func (t *lineTable[T]) visit(position int) (repeated bool) {
 }
 
 // add adds and visits a line for which find has returned -1, and returns its position. The expected line stays the same.
-func (t *lineTable[T]) add(id lineID, value T) int {
+func (t *lineTable[T]) add(id lineID, metric uint32, value T) int {
 	position := len(t.lines)
 	t.visited++
 	t.moved = true
-	t.lines = append(t.lines, line[T]{low: id.low, high: id.high, length: id.length, rank: t.visited, value: value})
+	t.lines = append(t.lines, line[T]{id: id, rank: t.visited, metric: metric, value: value})
 	if 2*len(t.lines) > len(t.index) {
 		t.buildIndex()
 	} else {

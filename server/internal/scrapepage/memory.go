@@ -5,11 +5,11 @@ import "fmt"
 // The memory of the parts of a Page and a Result, in bytes.
 const (
 	droppedLineBytes = 32  // a line
-	sampleBytes      = 32  // a sample
+	sampleBytes      = 40  // a sample
 	seriesBytes      = 56  // a series without its key, with its entries in a List and the Table
 	spanBytes        = 8   // a span
 	dictionaryBytes  = 80  // a dictionary without its contents
-	batchEntryBytes  = 152 // a sample in a Batch, without its key
+	batchEntryBytes  = 160 // a sample in a Batch, without its key
 	commentBytes     = 40  // a comment without its text
 	familyBytes      = 112 // a family without its texts
 	extraBytes       = 240 // an extra and a histogram without buckets

@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/starttime"
 )
 
 // unlimitedBody replaces a body_size_limit of 0. Multiples of it do not overflow.
@@ -107,6 +108,9 @@ func (p *Page) Configure(job *config.ScrapeConfig) {
 	p.rules = rules
 }
 
+// ScrapesNativeHistograms reports whether the job or a label of the target enables native histograms.
+func (p *Page) ScrapesNativeHistograms() bool { return !p.parserOptions.IgnoreNativeHistograms }
+
 // option returns the value of a target label that overrides an option of the job.
 func (p *Page) option(label string, jobValue bool) bool {
 	value, err := strconv.ParseBool(p.target.GetValue(label))
@@ -143,6 +147,8 @@ type scan struct {
 	parsedExemplars []exemplar.Exemplar
 	symbols         *labels.SymbolTable
 	builder         *labels.Builder
+	exemplarLabels  labels.ScratchBuilder
+	seriesText      seriesText
 }
 
 // scanState is the part of a scan that is reset for each response.
@@ -152,6 +158,11 @@ type scanState struct {
 	result *Result
 	hasher hasher
 	format format
+
+	replacesText bool             // see Response.ReplacesText
+	family       starttime.Family // of the last TYPE line of OpenMetrics
+	point        metricPoint
+	lookupBytes  int64 // see maxLookupExpansion
 
 	labels     labels.Labels          // of the current sample
 	metricType commonmodel.MetricType // of the last TYPE line
@@ -181,7 +192,7 @@ func (p *Page) Read(ctx context.Context, time int64, res Response, reserve func(
 	r.readBytes = sampleBytes * int64(len(p.lines.lines))
 	p.pool.readBytes.Add(r.readBytes)
 	s := p.pool.scans.Get().(*scan)
-	s.scanState = scanState{ctx: ctx, page: p, result: r, hasher: p.pool.hasher, reserve: reserve, reserved: p.reserved}
+	s.scanState = scanState{ctx: ctx, page: p, result: r, hasher: p.pool.hasher, reserve: reserve, reserved: p.reserved, replacesText: res.ReplacesText}
 	s.body.open(res, cmp.Or(int64(p.job.BodySizeLimit), unlimitedBody))
 	err := s.read(res.ContentType)
 	s.body.discard(s.window)                // an incomplete or oversized body takes precedence over its contents
@@ -189,6 +200,7 @@ func (p *Page) Read(ctx context.Context, time int64, res Response, reserve func(
 		err = s.limitErr
 	}
 	r.Err = s.finish(cmp.Or(s.body.failure(), err, s.limitErr))
+	r.IsText = s.format == formatText || s.format == formatOpenMetrics
 	if r.Err != nil {
 		r.discardSamples()
 	}
@@ -209,19 +221,25 @@ func (s *scan) read(contentType string) (err error) {
 	if len(start) == 0 {
 		return nil // an empty response needs no content type
 	}
-	s.format, err = formatOf(contentType, s.page.parserOptions)
+	s.format, err = formatOf(contentType, s.page.parserOptions.FallbackContentType)
 	if err != nil {
 		return err
 	}
 	if s.format == formatProtobuf {
 		return s.streamFamilies(start)
 	}
-	isText := s.format == formatText || s.format == formatOpenMetrics
+
 	// A line that is valid in one format can be invalid in another.
-	if isText && (s.page.format == s.format || s.page.format == formatNone) {
+	sameFormat := s.page.format == s.format || s.page.format == formatNone
+	if sameFormat && !s.convertsText() {
 		return s.stream(start)
 	}
 	return s.parseAll(start, contentType)
+}
+
+// convertsText reports whether the response is text whose classic histograms are converted.
+func (s *scan) convertsText() bool {
+	return s.format != formatProtobuf && s.page.parserOptions.ConvertClassicHistogramsToNHCB
 }
 
 // finish updates the Page and the counts of the Result after a response has been read with an error, or nil.
@@ -261,7 +279,8 @@ func (s *scan) finish(err error) error {
 func (s *scan) commit() error {
 	p := s.page
 	p.format = s.format
-	if s.format == formatConverted {
+	if s.convertsText() {
+		p.format = formatConverted
 		p.textBytes = len(s.text)
 	} else {
 		p.textBytes = 0
@@ -303,5 +322,6 @@ func (s *scan) release() {
 	}
 	s.comments = s.comments[:0]
 	s.parsedExemplars = nil
+	s.exemplarLabels = labels.ScratchBuilder{}
 	pool.scans.Put(s)
 }

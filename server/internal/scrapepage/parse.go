@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/textparse"
 
 	"github.com/strandline-db/strandline/server/internal/openmetrics"
+	"github.com/strandline-db/strandline/server/internal/starttime"
 )
 
 // format is the syntax of a response.
@@ -21,15 +22,13 @@ const (
 	formatText
 	formatOpenMetrics
 	formatProtobuf
-	formatConverted // text or OpenMetrics whose classic histograms are converted
+	formatConverted // only in a Page: text or OpenMetrics whose classic histograms are converted
 )
 
 // formatOf returns the format of a response, which can be the job's fallback_scrape_protocol.
-func formatOf(contentType string, o textparse.ParserOptions) (format, error) {
-	p, err := textparse.New(nil, contentType, nil, o)
+func formatOf(contentType, fallback string) (format, error) {
+	p, err := textparse.New(nil, contentType, nil, textparse.ParserOptions{FallbackContentType: fallback})
 	switch p.(type) {
-	case nil:
-		return formatNone, err
 	case *textparse.PromParser:
 		return formatText, nil
 	case *textparse.OpenMetricsParser:
@@ -37,7 +36,7 @@ func formatOf(contentType string, o textparse.ParserOptions) (format, error) {
 	case *textparse.ProtobufParser:
 		return formatProtobuf, nil
 	}
-	return formatConverted, nil
+	return formatNone, err
 }
 
 // details are the parts of a sample that only Prometheus' parsers provide.
@@ -80,8 +79,14 @@ func (s *scan) parse(p textparse.Parser) (entries int, _ error) {
 
 func (s *scan) addComment(c comment) {
 	s.comments = append(s.comments, c)
-	if c.kind == textparse.EntryType {
-		s.metricType = commonmodel.MetricType(c.text)
+	if c.kind != textparse.EntryType {
+		return
+	}
+
+	s.metricType = commonmodel.MetricType(c.text)
+	if s.format == formatOpenMetrics {
+		s.family = starttime.NewFamily(c.family, s.metricType)
+		s.point = metricPoint{}
 	}
 }
 
@@ -105,12 +110,18 @@ func (s *scan) parseSample(parser textparse.Parser, entry textparse.Entry) error
 		p.time = *timestamp
 		p.hasTime = true
 	}
-	id := s.hasher.id(text)
-	if position := s.page.lines.find(id); position >= 0 {
-		return s.addKnown(position, p, s.withExemplars(parser, &d))
+	if s.format == formatProtobuf { // For OpenMetrics, the parser would read ahead, in quadratic time.
+		p.start = starttime.FromMilliseconds(parser.StartTimestamp())
 	}
+
+	role := s.family.Role(text)
+	id := s.hasher.id(text).withRole(role)
+	if position := s.page.lines.find(id); position >= 0 {
+		return s.addKnownLine(position, role, p, s.withExemplars(parser, &d))
+	}
+
 	parser.Labels(&s.labels)
-	return s.addNew(id, s.labels, p, s.withExemplars(parser, &d))
+	return s.addNewLine(id, role, s.labels, p, s.withExemplars(parser, &d))
 }
 
 // withExemplars adds the exemplars of the current sample to d, oldest first. They are valid until the next call. It returns

@@ -3,8 +3,14 @@ package scrapepage
 import (
 	"encoding/binary"
 
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/exemplar"
 	"github.com/prometheus/prometheus/model/textparse"
 )
+
+// maxLookupExpansion limits the size of the texts that are built to find known series, as a multiple of body.workBytes. Each
+// bucket of a few bytes repeats the labels of its histogram. Beyond the limit, ingest.ScrapedFamilies checks every metric.
+const maxLookupExpansion = 8
 
 // streamFamilies processes a protobuf response one metric family at a time. window has its first bytes.
 func (s *scan) streamFamilies(window []byte) error {
@@ -41,7 +47,7 @@ func (s *scan) streamFamilies(window []byte) error {
 func (s *scan) processFamily(delimited, message []byte) error {
 	before := len(s.comments)
 	var err error
-	if family, ok := decodeSimpleFamily(message); ok {
+	if family, ok := decodeSimpleFamily(message, &s.page.parserOptions); ok {
 		err = s.processSimpleFamily(&family)
 	} else {
 		err = s.parseFamily(delimited)
@@ -49,6 +55,12 @@ func (s *scan) processFamily(delimited, message []byte) error {
 	if err != nil {
 		return err
 	}
+
+	if s.replacesText && s.metricType == commonmodel.MetricTypeGaugeHistogram {
+		s.rejected = true
+		return errDiffersFromText
+	}
+
 	var bytes int64
 	for _, c := range s.comments[before:] {
 		bytes += commentBytes + int64(len(c.family)+len(c.text))
@@ -70,14 +82,13 @@ func (s *scan) processSimpleFamily(f *simpleFamily) error {
 		run := unparsed[:len(unparsed)-len(rest)]
 		var metric []byte
 		_, metric, rest = nextField(rest)
-		position, p := s.findMetric(f, metric)
-		if position < 0 {
+		if !s.findMetric(f, metric) {
 			continue
 		}
 		if err := s.parseMetrics(f, run); err != nil {
 			return err
 		}
-		if err := s.addKnown(position, p, nil); err != nil {
+		if err := s.addMetric(); err != nil {
 			return err
 		}
 		unparsed = rest
@@ -85,19 +96,60 @@ func (s *scan) processSimpleFamily(f *simpleFamily) error {
 	return s.parseMetrics(f, unparsed)
 }
 
-// findMetric returns the position of the known series of a metric and its sample, or -1. It builds the text by which Prometheus'
-// parser identifies the series. Invalid labels give a text that the parser has never returned, so they are not found.
-func (s *scan) findMetric(f *simpleFamily, metric []byte) (position int, p point) {
-	p, ok := s.metric.decode(metric, f.valueTag)
-	if !ok {
-		return -1, p
+// findMetric decodes a metric into s.metric, and reports whether all of its series are known.
+func (s *scan) findMetric(f *simpleFamily, metric []byte) (known bool) {
+	m := &s.metric
+	if !m.decode(metric, f.valueTag) || !s.seriesText.setLabels(m.labels, f.boundLabel) {
+		return false
 	}
-	s.key = append(s.key[:0], f.name...)
-	s.key, ok = s.metric.appendLabels(s.key)
-	if !ok {
-		return -1, p
+
+	s.lookupBytes += int64(len(m.samples)) * int64(len(f.name)+len(s.seriesText.labels))
+	if s.lookupBytes > maxLookupExpansion*s.body.workBytes() {
+		return false
 	}
-	return s.page.lines.find(s.hasher.id(s.key)), p
+
+	lines := &s.page.lines
+	expected := lines.next
+	for i := range m.samples {
+		x := &m.samples[i]
+		s.key = s.seriesText.appendSeries(s.key[:0], f.name, x)
+		x.position = lines.findFrom(expected, s.hasher.id(s.key))
+		if x.position < 0 {
+			return false
+		}
+		expected = x.position + 1
+	}
+	return true
+}
+
+// addMetric processes the samples of the metric that findMetric has found.
+func (s *scan) addMetric() error {
+	m := &s.metric
+	p := point{time: m.time, hasTime: m.time != 0, start: m.start}
+	for i := range m.samples {
+		x := &m.samples[i]
+		p.value = x.value
+
+		var d *details
+		if x.exemplar != nil {
+			d = &details{exemplars: s.exemplarsOf(x)}
+		}
+		if err := s.addKnown(x.position, p, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// exemplarsOf returns the exemplar of a sample that has one. The result is valid until the next call.
+func (s *scan) exemplarsOf(x *metricSample) []exemplar.Exemplar {
+	s.exemplarLabels.Reset()
+	e, _ := decodeExemplar(x.exemplar, &s.exemplarLabels) // The metricDecoder has checked it.
+	s.exemplarLabels.Sort()
+	e.Labels = s.exemplarLabels.Labels()
+
+	s.parsedExemplars = append(s.parsedExemplars[:0], e)
+	return s.parsedExemplars
 }
 
 // parseMetrics passes some consecutive metric fields of a family to Prometheus' parser.

@@ -3,6 +3,7 @@ package scrapepage
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/textparse"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protodelim"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/strandline-db/strandline/server/ingest"
@@ -61,16 +63,52 @@ func TestKnownMetricsAreNotParsed(t *testing.T) {
 	require.Less(t, read()-f.page.retainedBytes(), int64(len(body)/2), "the response is not buffered")
 }
 
-// lacksReference reports whether a response has a native histogram, which reference ignores, or an untyped metric. If the value
-// of that is omitted, Prometheus repeats the previous one.
+// lacksReference reports whether a response has an untyped metric. If the value of that is omitted, Prometheus repeats the
+// previous one.
 func lacksReference(body []byte) bool {
-	p, _ := textparse.New(body, protobufType, nil, textparse.ParserOptions{})
-	for entry, err := p.Next(); err == nil; entry, err = p.Next() {
-		if _, metricType := p.Type(); entry == textparse.EntryHistogram || metricType == "unknown" {
+	p, _ := textparse.New(body, protobufType, nil, textparse.ParserOptions{IgnoreNativeHistograms: true})
+	for _, err := p.Next(); err == nil; _, err = p.Next() {
+		if _, metricType := p.Type(); metricType == "unknown" {
 			return true
 		}
 	}
 	return false
+}
+
+// boundFamilies returns a summary with the given quantiles, and a native histogram that has them as its classic buckets.
+func boundFamilies(bounds []float64) []*dto.MetricFamily {
+	pairs := counter(0, "z", "1", "A", "2", "m", "3").Label
+	created := &timestamppb.Timestamp{Seconds: 5, Nanos: 7e6}
+	exemplar := &dto.Exemplar{Label: pairs, Value: new(1.0), Timestamp: created}
+	summary := &dto.Summary{SampleCount: new(uint64(9)), SampleSum: new(2.5), CreatedTimestamp: created}
+	histogram := &dto.Histogram{SampleCount: new(uint64(9)), SampleSum: new(2.5), CreatedTimestamp: created, Exemplars: []*dto.Exemplar{exemplar},
+		Schema: new(int32(-1)), PositiveSpan: []*dto.BucketSpan{{Offset: new(int32(1)), Length: new(uint32(2))}}, PositiveDelta: []int64{5, -1}}
+	for i, bound := range bounds {
+		summary.Quantile = append(summary.Quantile, &dto.Quantile{Quantile: &bound, Value: new(float64(i))})
+		histogram.Bucket = append(histogram.Bucket, &dto.Bucket{UpperBound: &bound, CumulativeCount: new(uint64(i)), Exemplar: exemplar})
+	}
+
+	return []*dto.MetricFamily{
+		{Name: new("s"), Type: dto.MetricType_SUMMARY.Enum(), Metric: []*dto.Metric{{Label: pairs, Summary: summary}}},
+		{Name: new("h"), Type: dto.MetricType_HISTOGRAM.Enum(), Metric: []*dto.Metric{{Label: pairs, Histogram: histogram}}},
+	}
+}
+
+func TestKnownNativeHistogramsWithExemplarsAreNotParsed(t *testing.T) {
+	f, body := newFixture(NewTable()), encodeFamilies(t, boundFamilies([]float64{1, 2})...)
+	f.store(t, protobufType, body)
+
+	s := f.page.pool.scans.New().(*scan)
+	s.scanState = scanState{page: f.page, hasher: f.page.pool.hasher}
+	s.body.limit = unlimitedBody
+	for len(body) > 0 {
+		message, size := protowire.ConsumeBytes(body)
+		body = body[size:]
+		family, ok := decodeSimpleFamily(message, &f.page.parserOptions)
+		require.True(t, ok)
+		_, metric, _ := nextField(family.metrics)
+		require.True(t, s.findMetric(&family, metric), "%s", family.name)
+	}
 }
 
 // FuzzProtobuf checks that the decoder for known series gives the same result as Prometheus' parser.
@@ -92,6 +130,9 @@ func FuzzProtobuf(f *testing.F) {
 		second := encodeFamilies(f, gauge, counterFamily("c", metrics...), summary)
 		f.Add(first, second, uint8(3))
 		f.Add(first, second[:len(second)-1], uint8(255))
+	}
+	for _, pair := range [][2][]float64{{{1, 2}, {1, 2}}, {{1, 2}, {1, 3}}, {{1}, {1, math.Inf(1), 1}}, {{0}, {math.Copysign(0, -1)}}, {{1}, {1, 1}}, {nil, nil}} {
+		f.Add(encodeFamilies(f, boundFamilies(pair[0])...), encodeFamilies(f, boundFamilies(pair[1])...), uint8(255))
 	}
 	f.Fuzz(func(t *testing.T, first, second []byte, window uint8) {
 		target, ref := newFixture(nil), &reference{}

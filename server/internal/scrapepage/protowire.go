@@ -1,18 +1,17 @@
 package scrapepage
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math"
-	"slices"
 	"unicode/utf8"
 
 	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/textparse"
 	dto "github.com/prometheus/prometheus/prompb/io/prometheus/client"
 )
 
-// This file decodes the usual forms of counters, gauges and untyped metrics in io.prometheus.client.MetricFamily. It rejects
-// everything else, which Prometheus' parser then decides.
+// This file decodes the usual forms of io.prometheus.client.MetricFamily. Like protometric.go, it rejects everything else,
+// which Prometheus' parser then decides.
 
 // The tags of fields: the field number times 8, plus the wire type.
 const (
@@ -26,13 +25,28 @@ const (
 	tagMetricLabel, tagMetricGauge, tagMetricCounter = 1<<3 | wireBytes, 2<<3 | wireBytes, 3<<3 | wireBytes
 	tagMetricUntyped, tagMetricTimestamp             = 5<<3 | wireBytes, 6<<3 | wireVarint
 
+	tagMetricSummary, tagMetricHistogram = 4<<3 | wireBytes, 7<<3 | wireBytes
+
 	tagLabelName, tagLabelValue = 1<<3 | wireBytes, 2<<3 | wireBytes
-	tagValue, tagCounterCreated = 1<<3 | wireFixed64, 3<<3 | wireBytes
 	tagSeconds, tagNanos        = 1<<3 | wireVarint, 2<<3 | wireVarint
+
+	tagValue, tagCounterExemplar, tagCounterCreated          = 1<<3 | wireFixed64, 2<<3 | wireBytes, 3<<3 | wireBytes
+	tagExemplarLabel, tagExemplarValue, tagExemplarTimestamp = 1<<3 | wireBytes, 2<<3 | wireFixed64, 3<<3 | wireBytes
+
+	tagCount, tagSum                        = 1<<3 | wireVarint, 2<<3 | wireFixed64
+	tagSummaryQuantile, tagSummaryCreated   = 3<<3 | wireBytes, 4<<3 | wireBytes
+	tagQuantile, tagQuantileValue           = 1<<3 | wireFixed64, 2<<3 | wireFixed64
+	tagHistogramBucket, tagHistogramCreated = 3<<3 | wireBytes, 15<<3 | wireBytes
+	tagBucketBound, tagBucketExemplar       = 2<<3 | wireFixed64, 3<<3 | wireBytes
+
+	tagNativeSchema, tagNativeZeroThreshold, tagNativeZeroCount = 5<<3 | wireVarint, 6<<3 | wireFixed64, 7<<3 | wireVarint
+	tagNegativeSpan, tagNegativeDelta, tagNegativeDeltas        = 9<<3 | wireBytes, 10<<3 | wireVarint, 10<<3 | wireBytes
+	tagPositiveSpan, tagPositiveDelta, tagPositiveDeltas        = 12<<3 | wireBytes, 13<<3 | wireVarint, 13<<3 | wireBytes
+	tagHistogramExemplars                                       = 16<<3 | wireBytes
 )
 
 // These limit the work per metric, and keep the texts far below the limits that only parsed families are checked against.
-const maxSimpleName, maxSimpleLabels, maxSimpleText = 256, 128, 64 << 10
+const maxSimpleName, maxSimpleLabels, maxSimpleSamples, maxSimpleText = 256, 128, 512, 64 << 10
 
 // nextField splits the first field from a message that is not empty. data is the encoded number or the contents. The tag is
 // tagInvalid if the field is truncated or unusual.
@@ -58,16 +72,25 @@ func nextField(message []byte) (tag byte, data, rest []byte) {
 	return tagInvalid, nil, nil
 }
 
-// simpleFamily is a valid family whose metrics have one series each. It refers to the message.
+// varintOf returns the number in the data of a field, which nextField has checked.
+func varintOf(data []byte) uint64 {
+	number, _ := binary.Uvarint(data)
+	return number
+}
+
+func floatOf(data []byte) float64 { return math.Float64frombits(binary.LittleEndian.Uint64(data)) }
+
+// simpleFamily is a valid family whose metrics have only float samples. It refers to the message.
 type simpleFamily struct {
 	name, help, unit []byte
 	encodedType      dto.MetricType
 	metricType       commonmodel.MetricType
 	valueTag         byte
+	boundLabel       string // le, quantile or empty
 	metrics          []byte // consecutive fields, at least one
 }
 
-func decodeSimpleFamily(message []byte) (f simpleFamily, ok bool) {
+func decodeSimpleFamily(message []byte, o *textparse.ParserOptions) (f simpleFamily, ok bool) {
 	var from, to int // of the metrics
 	for rest := message; len(rest) > 0; {
 		offset := len(message) - len(rest)
@@ -95,10 +118,10 @@ func decodeSimpleFamily(message []byte) (f simpleFamily, ok bool) {
 	f.metrics = message[from:to]
 	fits := len(f.name) <= maxSimpleName && len(f.help)+len(f.unit) <= maxSimpleText
 	valid := len(f.name) > 0 && utf8.Valid(f.name) && utf8.Valid(f.help)
-	return f, to > 0 && fits && valid && f.resolveType()
+	return f, to > 0 && fits && valid && f.resolveType(o)
 }
 
-func (f *simpleFamily) resolveType() (simple bool) {
+func (f *simpleFamily) resolveType(o *textparse.ParserOptions) (simple bool) {
 	switch f.encodedType {
 	case dto.MetricType_COUNTER:
 		f.metricType = commonmodel.MetricTypeCounter
@@ -109,6 +132,15 @@ func (f *simpleFamily) resolveType() (simple bool) {
 	case dto.MetricType_UNTYPED:
 		f.metricType = commonmodel.MetricTypeUnknown
 		f.valueTag = tagMetricUntyped
+	case dto.MetricType_SUMMARY:
+		f.metricType = commonmodel.MetricTypeSummary
+		f.valueTag = tagMetricSummary
+		f.boundLabel = commonmodel.QuantileLabel
+	case dto.MetricType_HISTOGRAM:
+		f.metricType = commonmodel.MetricTypeHistogram
+		f.valueTag = tagMetricHistogram
+		f.boundLabel = commonmodel.BucketLabel
+		return o.IgnoreNativeHistograms && !o.ConvertClassicHistogramsToNHCB
 	}
 	return f.valueTag != tagInvalid
 }
@@ -120,101 +152,4 @@ func (f *simpleFamily) appendWith(dst, metrics []byte) []byte {
 	dst = append(dst, header...)
 	dst = append(dst, f.name...)
 	return append(dst, metrics...)
-}
-
-// metricDecoder has the labels of the last metric, which refer to its message.
-type metricDecoder struct {
-	labels []labelPair
-	order  []int // sorts the labels; usually the same for all metrics of a family
-}
-
-type labelPair struct{ name, value []byte }
-
-// decode returns the sample of a metric whose value is in the field with valueTag.
-func (d *metricDecoder) decode(metric []byte, valueTag byte) (p point, ok bool) {
-	d.labels = d.labels[:0]
-	hasValue := false
-	for len(metric) > 0 {
-		var tag byte
-		var data []byte
-		tag, data, metric = nextField(metric)
-		switch tag {
-		case tagMetricLabel:
-			ok = len(d.labels) < maxSimpleLabels && d.addLabel(data)
-		case valueTag:
-			ok = decodeValue(&p.value, data, tag == tagMetricCounter)
-			hasValue = true
-		case tagMetricTimestamp:
-			time, _ := binary.Uvarint(data) // nextField has checked it
-			p.time = int64(time)
-			p.hasTime = time != 0
-			ok = true
-		default:
-			ok = false
-		}
-		if !ok {
-			return p, false
-		}
-	}
-	return p, hasValue
-}
-
-func (d *metricDecoder) addLabel(pair []byte) (ok bool) {
-	if len(pair) == 0 {
-		return false
-	}
-	tag, name, rest := nextField(pair)
-	ok = tag == tagLabelName
-	var value []byte
-	if len(rest) > 0 {
-		tag, value, rest = nextField(rest)
-		ok = ok && tag == tagLabelValue && len(rest) == 0
-	}
-	d.labels = append(d.labels, labelPair{name, value})
-	return ok
-}
-
-// appendLabels appends each name and value after a separator, sorted by name. It returns false if one contains the separator,
-// which is not valid UTF-8.
-func (d *metricDecoder) appendLabels(text []byte) (_ []byte, ok bool) {
-	if len(d.order) != len(d.labels) {
-		d.order = d.order[:0]
-		for i := range d.labels {
-			d.order = append(d.order, i)
-		}
-	}
-	slices.SortFunc(d.order, func(i, j int) int { return bytes.Compare(d.labels[i].name, d.labels[j].name) })
-	for _, i := range d.order {
-		text = append(text, commonmodel.SeparatorByte)
-		text = append(text, d.labels[i].name...)
-		text = append(text, commonmodel.SeparatorByte)
-		text = append(text, d.labels[i].value...)
-	}
-	return text, bytes.Count(text, []byte{commonmodel.SeparatorByte}) == 2*len(d.labels)
-}
-
-// decodeValue decodes a Counter without an exemplar, a Gauge or an Untyped. It ignores the time of a counter's creation.
-func decodeValue(v *float64, message []byte, isCounter bool) (ok bool) {
-	for len(message) > 0 {
-		var tag byte
-		var data []byte
-		tag, data, message = nextField(message)
-		if tag == tagValue {
-			*v = math.Float64frombits(binary.LittleEndian.Uint64(data))
-		} else if tag != tagCounterCreated || !isCounter || !isTimestamp(data) {
-			return false
-		}
-	}
-	return true
-}
-
-func isTimestamp(message []byte) bool {
-	for len(message) > 0 {
-		var tag byte
-		tag, _, message = nextField(message)
-		if tag != tagSeconds && tag != tagNanos {
-			return false
-		}
-	}
-	return true
 }

@@ -26,6 +26,8 @@ type Result struct {
 	Err error
 	// BodyBytes is the decompressed size of the response. It is -1 after ErrBodySize, and 0 if there is no complete response.
 	BodyBytes int64
+	// IsText reports whether the response was in a text format.
+	IsText bool
 	counts
 
 	page               *Page
@@ -148,6 +150,13 @@ func (r *Result) discardSamples() {
 	r.exemplars = r.exemplars[:0]
 	r.repeatedSamples = 0
 	r.repeatedKeyBytes = 0
+}
+
+// Retract releases a failed Result that another attempt of the same scrape replaces, so that the scrape counts only once.
+func (r *Result) Retract() {
+	r.page.scrapes--
+	r.page.failures--
+	r.Release()
 }
 
 // Release returns the buffers of the Result to its Pool.

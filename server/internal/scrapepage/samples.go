@@ -19,6 +19,7 @@ const maxAhead = int64(10 * time.Minute / time.Millisecond)
 // sample is a sample of a Result. It has no pointers, so the garbage collector skips it.
 type sample struct {
 	time    int64
+	start   int64 // as stored; 0 if there is none
 	value   float64
 	line    int32 // position in Page.lines after the scrape
 	extra   int32 // position in Result.extras plus 1; 0 for a float without exemplars
@@ -66,7 +67,7 @@ func (s *scan) addKnown(position int, p point, d *details) error {
 }
 
 // addNew processes a sample of a line that is not in the table. d may be nil.
-func (s *scan) addNew(id lineID, exposed labels.Labels, p point, d *details) error {
+func (s *scan) addNew(id lineID, metric uint32, exposed labels.Labels, p point, d *details) error {
 	r := s.result
 	r.scraped++
 	lines := &s.page.lines
@@ -75,7 +76,7 @@ func (s *scan) addNew(id lineID, exposed labels.Labels, p point, d *details) err
 		return err
 	}
 	if ls.IsEmpty() {
-		lines.add(id, nil)
+		lines.add(id, metric, nil)
 		return s.growLines(droppedLineBytes)
 	}
 	p = s.withTime(p)
@@ -96,7 +97,7 @@ func (s *scan) addNew(id lineID, exposed labels.Labels, p point, d *details) err
 	if err := s.checkKeyBytes(s.newKeyBytes); err != nil {
 		return err
 	}
-	position := lines.add(id, s.keys.newSeries(s.key))
+	position := lines.add(id, metric, s.keys.newSeries(s.key))
 	if err := s.growLines(seriesLineBytes); err != nil {
 		return err
 	}
@@ -152,7 +153,7 @@ func (s *scan) exceed(limit error) {
 // store adds a sample to the result. rank is that of its line.
 func (s *scan) store(rank uint32, p point, d *details) error {
 	r := s.result
-	x := sample{time: p.time, value: p.value, line: int32(rank - 1), tracked: !p.hasTime || s.page.job.TrackTimestampsStaleness}
+	x := sample{time: p.time, start: p.start, value: p.value, line: int32(rank - 1), tracked: !p.hasTime || s.page.job.TrackTimestampsStaleness}
 	if d == nil {
 		r.samples = append(r.samples, x)
 		return nil

@@ -184,14 +184,14 @@ func (t *Table) add(list *List, id uint32, slot **series, x *sample, r *Result, 
 	b.Refs = append(b.Refs, ref)
 	key := model.KeyBytes(ref.Key())
 	if x.extra == 0 {
-		b.addFloat(key, x.time, x.value)
+		b.addFloat(key, x.time, x.start, x.value)
 		return
 	}
 	e := &r.extras[x.extra-1]
 	if e.h != nil || e.fh != nil {
-		b.addHistogram(key, x.time, e)
+		b.addHistogram(key, x.time, x.start, e)
 	} else {
-		b.addFloat(key, x.time, x.value)
+		b.addFloat(key, x.time, x.start, x.value)
 	}
 	if e.fingerprint != 0 && e.fingerprint != t.exemplars[s] {
 		t.exemplars[s] = e.fingerprint

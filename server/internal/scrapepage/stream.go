@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/textparse"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/starttime"
 )
 
 const (
@@ -90,10 +91,11 @@ func isComment(line []byte) bool {
 
 // sampleLine processes a line that is not a comment, without its newline.
 func (s *scan) sampleLine(text []byte) (done bool, err error) {
-	position, length := s.findSeries(text)
+	role := s.family.Role(text)
+	position, length := s.findSeries(text, role)
 	if position >= 0 {
 		if p, ok := parsePoint(text[length+1:], s.format); ok {
-			return true, s.addKnown(position, p, nil)
+			return true, s.addKnownLine(position, role, p, nil)
 		}
 	}
 	return s.parseLine(text)
@@ -101,10 +103,10 @@ func (s *scan) sampleLine(text []byte) (done bool, err error) {
 
 // findSeries returns the position of the known series with which a line starts, or -1, and the length of its text. A space
 // follows that text. The search can guess where the labels end, because only text that was parsed before has a known ID.
-func (s *scan) findSeries(text []byte) (position, length int) {
+func (s *scan) findSeries(text []byte, role starttime.Role) (position, length int) {
 	lines := &s.page.lines
 	length = lines.expectedLength()
-	if length < len(text) && text[length] == ' ' && lines.isExpected(s.hasher.id(text[:length])) {
+	if length < len(text) && text[length] == ' ' && lines.isExpected(s.hasher.id(text[:length]).withRole(role)) {
 		return lines.next, length
 	}
 	length = bytes.LastIndexByte(text, '}') + 1
@@ -114,7 +116,7 @@ func (s *scan) findSeries(text []byte) (position, length int) {
 	if length < 0 || length == len(text) || text[length] != ' ' {
 		return -1, 0
 	}
-	return lines.find(s.hasher.id(text[:length])), length
+	return lines.find(s.hasher.id(text[:length]).withRole(role)), length
 }
 
 // commentLine processes a comment, without its newline.
@@ -138,7 +140,7 @@ func (s *scan) commentLine(text []byte) (done bool, err error) {
 	}
 	shared := unique.Make(s.comments[before]) // most targets of a job have the same comments
 	s.comments[before] = shared.Value()
-	table.add(id, shared)
+	table.add(id, 0, shared)
 	return true, s.growLines(shared.Value().lineBytes())
 }
 

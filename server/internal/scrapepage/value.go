@@ -11,10 +11,11 @@ import (
 // maxDigits is the length up to which every decimal integer fits in an int64.
 const maxDigits = 18
 
-// point is the value of a line and its optional timestamp.
+// point is the value of a line and its optional timestamps.
 type point struct {
 	value   float64
 	time    int64 // in Unix milliseconds
+	start   int64 // as stored; 0 if there is none
 	hasTime bool
 }
 

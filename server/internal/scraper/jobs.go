@@ -19,7 +19,7 @@ func loopJobs(c *promconfig.Config) map[string]scrapeloop.Job {
 	jobs := make(map[string]scrapeloop.Job, len(c.Jobs))
 	for name, job := range c.Jobs {
 		client := func(socket string) (*http.Client, error) { return clientFor(c, name, socket) }
-		jobs[name] = scrapeloop.Job{Config: job, Client: client}
+		jobs[name] = scrapeloop.Job{Config: job, DefaultProtocols: c.DefaultProtocols[name], Client: client}
 	}
 	return jobs
 }

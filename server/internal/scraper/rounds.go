@@ -72,8 +72,8 @@ type mergedWrite struct {
 	err     error
 }
 
-// append stores a batch without start timestamps. The result has only the rejections, with the positions in that batch. All
-// calls must have the same context and an equivalent appender, because the first caller writes for the others.
+// append stores a batch. The result has only the rejections, with the positions in that batch. All calls
+// must have the same context and an equivalent appender, because the first caller writes for the others.
 func (m *merger) append(ctx context.Context, to ingest.Appender, b *model.Batch) (model.AppendResult, error) {
 	w, position := m.join(b)
 	if position == 0 {
@@ -152,11 +152,22 @@ func appendBatch(merged, b *model.Batch) {
 	for len(merged.Refs) < len(merged.Series) { // stale markers have no references
 		merged.Refs = append(merged.Refs, nil)
 	}
+
+	// ST must be empty or as long as T.
+	if len(b.ST) > 0 || len(merged.ST) > 0 {
+		merged.ST = append(padded(merged.ST, len(merged.T)), b.ST...)
+		merged.ST = padded(merged.ST, len(merged.T)+len(b.T))
+	}
 	merged.T = append(merged.T, b.T...)
 	merged.V = append(merged.V, b.V...)
 	merged.Hist = append(merged.Hist, b.Hist...)
 	merged.Exemplars = append(merged.Exemplars, b.Exemplars...)
 	merged.Metadata = append(merged.Metadata, b.Metadata...)
+}
+
+// padded extends a column of start timestamps with zeros to a length.
+func padded(starts []int64, length int) []int64 {
+	return append(starts, make([]int64, length-len(starts))...)
 }
 
 // splitRejections assigns the rejections of a merged batch to its parts.

@@ -166,3 +166,11 @@ func TestSmallWritesAreLimitedByBytes(t *testing.T) {
 		require.Zero(t, f.scraper.WriteBytes())
 	})
 }
+
+func TestMergedBatchKeepsStarts(t *testing.T) {
+	var merged model.Batch
+	for _, starts := range [][]int64{nil, {1, 2}, nil, {0, 3}, nil} {
+		appendBatch(&merged, &model.Batch{T: []int64{5, 6}, V: []float64{7, 8}, ST: starts})
+	}
+	require.Equal(t, []int64{0, 0, 1, 2, 0, 0, 0, 3, 0, 0}, merged.ST)
+}
