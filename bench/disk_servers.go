@@ -37,18 +37,25 @@ func (run *diskRun) measureTier(ctx context.Context, spec peers.Spec, src, tier 
 
 // inspect measures the blocks of a stopped Strandline. The tier must contain all samples.
 func (run *diskRun) inspect(ctx context.Context, dir, tier string, samples int64) (blockSizes, error) {
-	text, err := exec.CommandContext(ctx, run.inspector, "inspect", "sizes", filepath.Join(dir, "data", "shards")).CombinedOutput()
+	tiers, err := inspectSizes(ctx, run.inspector, dir)
 	if err != nil {
-		return blockSizes{}, fmt.Errorf("strandline inspect sizes: %w: %s", err, text)
-	}
-	var tiers map[string]blockSizes
-	if err := json.Unmarshal(text, &tiers); err != nil {
 		return blockSizes{}, err
 	}
 	if len(tiers) != 1 || tiers[tier].Samples != samples {
-		return blockSizes{}, fmt.Errorf("expected %d samples, all in the %s tier, but found %s", samples, tier, text)
+		return blockSizes{}, fmt.Errorf("expected %d samples, all in the %s tier, but found %+v", samples, tier, tiers)
 	}
 	return tiers[tier], nil
+}
+
+// inspectSizes returns the sizes of the blocks of a stopped Strandline, by tier.
+func inspectSizes(ctx context.Context, binary, dir string) (tiers map[string]blockSizes, _ error) {
+	text, err := exec.CommandContext(ctx, binary, "inspect", "sizes", filepath.Join(dir, "data", "shards")).CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("strandline inspect sizes: %w: %s", err, text)
+	}
+
+	err = json.Unmarshal(text, &tiers)
+	return tiers, err
 }
 
 // awaitFirstMaintenance waits until a Strandline that has just started has compacted its blocks and built their rollups.

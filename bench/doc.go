@@ -15,6 +15,7 @@
 //	go run ./bench aged-store --data DIR [--ended N]    only writes a data directory with years of pod churn
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
 //	go run ./bench scrape [--scenarios LIST]            CPU time, memory and capacity of scraping, compared with VictoriaMetrics and Prometheus
+//	go run ./bench scrape --baseline BINARY             CPU time and block size of scraping with start timestamps, compared with an earlier binary
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier
 //	go run ./bench cluster [--only sick]                three nodes: CPU time, fsyncs, latency, failover and one sick node
 //	go run ./bench scale-out [--only writes,...]        writes and reads on 3 to 12 nodes; throughput, overload, idling and failover on three

@@ -44,15 +44,20 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 	fs.IntVar(&run.scrapes, "scrapes", 18, "number of intervals to measure in each scenario, after three intervals of warm-up")
 	selected := fs.String("scenarios", "steady,churn,protobuf,small,small-cluster", "comma-separated list of scenarios to run")
 	clusterLimit := fs.Int64("cluster-limit", 2048, "memory limit of each node of the cluster whose capacity is measured, in MiB; 0 skips the cluster")
+	baseline := fs.String("baseline", "", "path of an earlier Strandline binary to compare with on targets that use client_golang, instead of the scenarios")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	if run.scrapes < 1 || run.interval < time.Second || servers.only != allServers {
-		return errors.New("--scrapes must be positive, --interval must be at least 1s, and --only is not supported")
+	if run.scrapes < 1 || run.interval < 100*time.Millisecond || servers.only != allServers {
+		return errors.New("--scrapes must be positive, --interval must be at least 100ms, and --only is not supported")
 	}
 	scenarios, err := scrapeScenarios(*selected)
 	if err != nil {
 		return err
+	}
+
+	if *baseline != "" {
+		servers.only = "strandline"
 	}
 	specs, dir, err := servers.prepare()
 	if err != nil {
@@ -60,10 +65,19 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	run.strandline = specs[0]
-	run.victoria = specs[1]
-	run.prometheus = specs[2]
 	run.dir = dir
 	run.serveArgs = servers.serveArgs
+
+	if *baseline != "" {
+		specs, err := servers.withBaseline(specs, *baseline)
+		if err != nil {
+			return err
+		}
+		return run.compareWithBaseline(ctx, out, specs)
+	}
+
+	run.victoria = specs[1]
+	run.prometheus = specs[2]
 
 	out.begin("Scraping")
 	out.printf("- Workload: 41 targets with %d series, scraped every %v for %v after %v of warm-up\n",
