@@ -201,10 +201,10 @@ func (o *otlpOptions) compareRates(ctx context.Context, out *report, s peers.Spe
 	if err != nil {
 		return err
 	}
-	startTimestamps := http.Header{"X-Prometheus-Use-Start-Timestamps": {"true"}}
+	ignoreStarts := http.Header{"X-Prometheus-Use-Start-Timestamps": {"false"}}
 	queries := []rateQuery{
 		{"Cumulative", "cumulative", nil}, {"Delta", "delta", nil},
-		{"Cumulative, with `use-start-timestamps`", "cumulative", startTimestamps}, {"Delta, with `use-start-timestamps`", "delta", startTimestamps},
+		{"Cumulative, ignoring start timestamps", "cumulative", ignoreStarts},
 	}
 	cpu := make([][]time.Duration, len(queries))
 	for range o.runs {

@@ -37,7 +37,11 @@ func checkTieredDeltas(t *testing.T, deltas int) {
 			Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "deltas")}})
 		s.must(err)
 		defer sel.Close()
-		for starts, want := range map[model.Starts]int{model.NoStarts: 0, model.ExpectedStarts: tierSamples, model.AllStarts: tierSamples} {
+		wanted := map[model.Starts]int{model.NoStarts: 0, model.AllStarts: tierSamples}
+		if deltas == tierSamples { // Otherwise, the newest chunk gives no reason to download others.
+			wanted[model.CounterStarts] = tierSamples
+		}
+		for starts, want := range wanted {
 			c := model.Columns{Context: t.Context()}
 			w.Starts = starts
 			s.must(sel.Series[0].(model.WindowedSeries).ReadWindows(&c, &w))

@@ -22,7 +22,7 @@ func TestAllowance(t *testing.T) {
 	load(t, store, 50, 100)
 	for _, nodes := range []int{1, 3} {
 		for _, byPrometheus := range []bool{false, true} {
-			e, _ := spreadEngine(t, store, nodes, &query.Options{StartTimestamps: byPrometheus})
+			e, _ := spreadEngine(t, store, nodes, &query.Options{DelayedNameRemoval: byPrometheus})
 			for expr, reads := range map[string]int64{
 				"m[10s]": 500, "sum(rate(m[10s]))": 500, "rate(m[10s]) / rate(m[10s])": 500,
 				"sum(rate(m[10s])) + max(rate(m[20s]))": 1500, "sum(rate(m[10s])) + stddev(rate(m[20s]))": 1500,

@@ -116,6 +116,7 @@ func checkDeltas(t *testing.T, e *query.Engine) {
 		`sum(increase(switched_total[1h]))`:                               3000,
 		`sum(increase(sparse_total[25m] offset 90s))`:                     1,
 		`sum(increase(sparse_total[250m] offset 90s))`:                    10,
+		`sum(increase(undeclared_sparse_total[25m] offset 90s))`:          1,
 		`sum(increase(latency_bucket{le="1"}[1m]))`:                       10,
 		`histogram_quantile(0.5, sum by (le) (rate(latency_bucket[1h])))`: 0.5,
 		`histogram_count(sum(increase(native[1h])))`:                      240,
@@ -129,8 +130,6 @@ func checkDeltas(t *testing.T, e *query.Engine) {
 			require.InEpsilon(t, want, p.F, 1e-12, "%s at minute %d", expr, (p.T-deltaEpoch)/minuteMs)
 		}
 	}
-	_, warnings := hourly(t, e, `sum(increase(undeclared_sparse_total[2h]))`)
-	require.Contains(t, warnings, "was read as a cumulative counter", "deltas that cannot be recognized must cause a warning")
 }
 
 // TestDeltasOnEveryPath checks rate, irate and increase over deltas with the default settings.
@@ -191,10 +190,10 @@ func TestCacheFollowsDeltaMetadata(t *testing.T) {
 	s := newDeltaStore(t)
 	e, err := query.New(s.db, &query.Options{CacheBytes: 1 << 20})
 	require.NoError(t, err)
-	const expr = `increase(undeclared_sparse_total[25m] offset 90s)`
+	const expr = `increase(undeclared_total[1m])`
 	points, _ := hourly(t, e, expr)
-	require.Empty(t, points, "a single sample of a cumulative counter has no increase")
-	s.describe("undeclared_sparse_total", temporality.DeltaType)
+	require.Empty(t, points, "a single sample of a cumulative counter that starts before the window has no increase")
+	s.describe("undeclared_total", temporality.DeltaType)
 	points, _ = hourly(t, e, expr)
 	require.Len(t, points, 25)
 }
@@ -214,8 +213,8 @@ func TestDeltasWithRangeModifiers(t *testing.T) {
 func TestUnusualStartTimestamps(t *testing.T) {
 	const minutes = 3 * 24 * 60
 	s := newDeltaStore(t)
-	s.describe("chained_gauge", "gauge")
-	s.write(`chained_gauge`, "", 1, minutes, 1, func(minute int64) (int64, float64) { return minute - 1, float64(1e6 + minute) })
+	s.describe("chained_total", "counter") // each sample is a reset, as in Prometheus
+	s.write(`chained_total`, "", 1, minutes, 1, func(minute int64) (int64, float64) { return minute - 1, 100 })
 	s.describe("same_start_total", temporality.DeltaType)
 	s.write(`same_start_total`, "", 1, minutes, 1, func(int64) (int64, float64) { return 0, 5 })
 	s.describe("observed_total", temporality.DeltaType) // restarts every 10 minutes, and its first delta has no duration
@@ -225,7 +224,7 @@ func TestUnusualStartTimestamps(t *testing.T) {
 	for _, o := range []*query.Options{nil, {DelayedNameRemoval: true}} {
 		e, err := query.New(s.db, o)
 		require.NoError(t, err)
-		requireHourly(t, e, `increase(chained_gauge[10m])`, 10, true)
+		requireHourly(t, e, `increase(chained_total[10m])`, 1000, false)
 		requireHourly(t, e, `increase(same_start_total[10m])`, 0, true)
 		requireHourly(t, e, `increase(observed_total[10m])`, 70, false)
 		requireHourly(t, e, `increase(two_senders_total[10m])`, 50, false)

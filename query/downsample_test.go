@@ -53,7 +53,7 @@ func (h *history) run(e *query.Engine, q rangeQuery) (m promql.Matrix, warnings,
 
 // engines returns the columnar engine without and with a cache, and Prometheus' engine.
 func (h *history) engines() map[string]*query.Engine {
-	fallback, err := query.New(query.NewPairReader(h.dbs[0], replicaLabel), &query.Options{ExperimentalFunctions: true, StartTimestamps: true})
+	fallback, err := query.New(query.NewPairReader(h.dbs[0], replicaLabel), &query.Options{ExperimentalFunctions: true, DelayedNameRemoval: true})
 	h.must(err)
 	return map[string]*query.Engine{"columnar": h.queryEngine(h.dbs[0], 0), "cached": h.queryEngine(h.dbs[0], 64<<20), "Prometheus": fallback}
 }

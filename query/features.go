@@ -18,11 +18,10 @@ var features = map[string]func(*Options) *bool{
 	"promql-unquoted-utf8-names":    func(o *Options) *bool { return &o.UnquotedUTF8Names },
 	"promql-delayed-name-removal":   func(o *Options) *bool { return &o.DelayedNameRemoval },
 	"promql-per-step-stats":         func(o *Options) *bool { return &o.PerStepStats },
-	"use-start-timestamps":          func(o *Options) *bool { return &o.StartTimestamps },
 }
 
-// always are features that Prometheus has had on for good since some version.
-var always = []string{"promql-duration-expr", "promql-extended-range-selectors", "promql-at-modifier", "promql-negative-offset"}
+// always are features that are always enabled, and that configurations may still list.
+var always = []string{"promql-duration-expr", "promql-extended-range-selectors", "promql-at-modifier", "promql-negative-offset", "use-start-timestamps"}
 
 // CheckFeature returns an error that lists the valid features if there is no feature with this
 // name.

@@ -57,7 +57,6 @@ type Options struct {
 	BinopFillModifiers    bool // promql-binop-fill-modifiers
 	UnquotedUTF8Names     bool // allow non-ASCII names without quotes
 	DelayedNameRemoval    bool // promql-delayed-name-removal
-	StartTimestamps       bool // rate() and related functions use start timestamps
 	PerStepStats          bool // promql-per-step-stats, for stats=all
 }
 
@@ -109,8 +108,9 @@ type QueryOptions struct {
 	Limit int
 	// Stats requests per-step statistics. It requires Options.PerStepStats.
 	Stats bool
-	// StartTimestamps overrides Options.StartTimestamps when set.
-	StartTimestamps *bool
+	// IgnoreStartTimestamps computes rate, irate, increase and resets as a Prometheus without feature flags does. They then
+	// miss the first increment of each counter, and read deltas as cumulative.
+	IgnoreStartTimestamps bool
 	// Client identifies the caller in the list of active queries and in the server log.
 	Client string
 	// Source identifies what started the query. Default: SourceQuery.

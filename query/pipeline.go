@@ -116,13 +116,10 @@ func (e *Engine) planSettings(stmt *syntax.Statement, o *QueryOptions, within *s
 	s := plan.Settings{
 		Cache:              c != nil && stmt.Interval != 0 && !o.Stats,
 		StepStats:          o.Stats && e.opts.PerStepStats,
-		StartTimestamps:    e.opts.StartTimestamps,
+		IgnoreStarts:       o.IgnoreStartTimestamps,
 		DelayedNameRemoval: e.opts.DelayedNameRemoval,
 		Scope:              within.String(),
 		MaxSeries:          e.opts.MaxSeries,
-	}
-	if o.StartTimestamps != nil {
-		s.StartTimestamps = *o.StartTimestamps
 	}
 	if e.pairs != nil {
 		s.ReplicaLabel = e.pairs.label

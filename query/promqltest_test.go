@@ -20,7 +20,7 @@ func suiteOptions() *query.Options {
 	return &query.Options{
 		MaxSamples: promqltest.DefaultMaxSamplesPerQuery, Timeout: 100 * time.Second,
 		ExperimentalFunctions: true, BinopFillModifiers: true, UnquotedUTF8Names: true,
-		DelayedNameRemoval: true, StartTimestamps: true,
+		DelayedNameRemoval: true,
 	}
 }
 
@@ -34,7 +34,7 @@ func TestBuiltin(t *testing.T) {
 	}
 	promqltest.RunBuiltinTestsWithStorage(t, e.Upstream(), func(testing.TB) storage.Storage {
 		s := querytest.New()
-		return &querytest.Storage{Queryable: query.NewQueryable(s, nil), W: s}
+		return &querytest.Storage{Queryable: query.NewQueryable(s, nil), W: s, Cumulative: true}
 	})
 }
 
@@ -66,7 +66,7 @@ func TestBuiltinOnEngine(t *testing.T) {
 			}
 			promqltest.RunBuiltinTestsWithStorage(t, e.Upstream(), func(tb testing.TB) storage.Storage {
 				// The suite's time is 1970: nothing may be too old.
-				db, err := storageengine.Open("data", &storageengine.Options{FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
+				db, err := storageengine.Open("data", &storageengine.Options{ReadTemporality: true, FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
 				if err != nil {
 					tb.Fatal(err)
 				}
@@ -74,7 +74,7 @@ func TestBuiltinOnEngine(t *testing.T) {
 				if blocks {
 					w = &flushing{DB: db}
 				}
-				return &querytest.Storage{Queryable: query.NewQueryable(db, nil), W: w, OnClose: db.Close}
+				return &querytest.Storage{Queryable: query.NewQueryable(db, nil), W: w, Cumulative: true, OnClose: db.Close}
 			})
 		})
 	}

@@ -143,7 +143,7 @@ func TestBuiltinScattered(t *testing.T) {
 	s := &suiteEngine{QueryEngine: e.Upstream(), t: t}
 	promqltest.RunBuiltinTestsWithStorage(t, s, func(testing.TB) storage.Storage {
 		st := querytest.New()
-		return &querytest.Storage{Queryable: query.NewQueryable(st, nil), W: st}
+		return &querytest.Storage{Queryable: query.NewQueryable(st, nil), W: st, Cumulative: true}
 	})
 	t.Logf("%d aggregations were done in parts", s.parts)
 	if s.parts < 200 {

@@ -35,7 +35,7 @@ func TestTemporalityOfWindows(t *testing.T) {
 	type sample struct{ start, t, v int64 } // in seconds; the window is (0, 300]
 	var (
 		single    = []sample{{100, 160, 7}}
-		restarted = []sample{{50, 100, 7}, {150, 200, 3}} // Prometheus extrapolates 3 in 100 s to the window
+		restarted = []sample{{50, 100, 7}, {150, 200, 3}} // Prometheus extrapolates 10 in 150 s by another 100 s
 		running   = []sample{{50, 100, 7}, {50, 200, 10}}
 		chained   = []sample{{50, 100, 7}, {100, 200, 3}}
 		sparse    = []sample{{50, 100, 7}, {150, 200, 3}, {250, 300, 2}}
@@ -60,28 +60,28 @@ func TestTemporalityOfWindows(t *testing.T) {
 		"total that deltas continue":        {types: []string{delta, counter}, samples: []sample{{-2800, 100, 2900}, {100, 200, 100}, {200, 300, 100}}, want: 300, warns: true},
 		"deltas imported without starts":    {types: []string{delta}, samples: varying, want: 7.5, warns: true},
 		"counter without metadata":          {types: []string{delta}, samples: oneReset, want: 7.5},
-		"single untyped sample":             {types: []string{untyped}, samples: single, want: none},
-		"untyped restart":                   {types: []string{untyped}, samples: restarted, want: 9},
+		"single untyped sample":             {types: []string{untyped}, samples: single, want: 7},
+		"untyped restart":                   {types: []string{untyped}, samples: restarted, want: 50.0 / 3},
 		"untyped without starts":            {types: []string{untyped}, samples: varying, want: 7.5},
 		"forwarded deltas":                  {types: []string{untyped}, samples: chained, want: 10},
-		"counter in a crash loop":           {types: []string{counter}, samples: sparse, want: 7.5},
-		"shared, single sample":             {types: []string{delta, counter}, samples: single, want: none, warns: true},
-		"shared with untyped, single":       {types: []string{untyped, delta}, samples: single, want: none, warns: true},
-		"shared, restart":                   {types: []string{counter, delta}, samples: restarted, want: 9, warns: true},
-		"shared, cumulative":                {types: []string{counter, delta}, samples: running, want: 9},
+		"counter in a crash loop":           {types: []string{counter}, samples: sparse, want: 12},
+		"shared, single sample":             {types: []string{delta, counter}, samples: single, want: 7, warns: true},
+		"shared with untyped, single":       {types: []string{untyped, delta}, samples: single, want: 7, warns: true},
+		"shared, restart":                   {types: []string{counter, delta}, samples: restarted, want: 50.0 / 3, warns: true},
+		"shared, cumulative":                {types: []string{counter, delta}, samples: running, want: 50.0 / 3},
 		"shared, scraped":                   {types: []string{delta, untyped}, samples: varying, want: 7.5},
 		"shared, chained deltas":            {types: []string{delta, counter}, samples: chained, want: 10},
 		"shared, sparse deltas":             {types: []string{delta, counter}, samples: sparse, want: 12},
-		"released, single sample":           {types: []string{untyped}, released: true, samples: single, want: none, warns: true},
+		"released, single sample":           {types: []string{untyped}, released: true, samples: single, want: 7, warns: true},
 		"released, chained deltas":          {types: []string{untyped}, released: true, samples: chained, want: 10},
 		"released, sparse deltas":           {types: []string{untyped}, released: true, samples: sparse, want: 12},
-		"released, cumulative":              {types: []string{untyped}, released: true, samples: running, want: 9},
+		"released, cumulative":              {types: []string{untyped}, released: true, samples: running, want: 50.0 / 3},
 		"released, scraped":                 {types: []string{untyped}, released: true, samples: oneReset, want: 7.5},
 		"released, deltas without starts":   {types: []string{untyped}, released: true, samples: varying, want: 7.5, warns: true},
 		"released, bucket without starts":   {types: []string{untyped}, released: true, bucket: true, samples: constant, want: 0, warns: true},
 		"upgraded, single delta":            {types: []string{untyped, delta}, released: true, samples: single, want: 7},
 		"upgraded, deltas without starts":   {types: []string{untyped, delta}, released: true, samples: constant, want: 0, warns: true},
-		"upgraded, some deltas have starts": {types: []string{untyped, delta}, released: true, samples: upgraded, want: 0, warns: true},
+		"upgraded, some deltas have starts": {types: []string{untyped, delta}, released: true, samples: upgraded, want: 7.5, warns: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Shards: 1, Retention: -1, MinFreeBytes: -1})

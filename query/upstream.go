@@ -33,7 +33,10 @@ func (u upstreamEngine) NewRangeQuery(_ context.Context, q storage.Queryable, o 
 	e := u.engine
 	var opts QueryOptions
 	if o != nil {
-		opts = QueryOptions{Lookback: o.LookbackDelta(), Stats: o.EnablePerStepStats(), StartTimestamps: o.UseStartTimestamps()}
+		opts = QueryOptions{Lookback: o.LookbackDelta(), Stats: o.EnablePerStepStats()}
+		if use := o.UseStartTimestamps(); use != nil {
+			opts.IgnoreStartTimestamps = !*use
+		}
 	}
 	stmt, err := e.statements.Parse(e.newRequest(expr, start, end, step, opts.Lookback))
 	if err != nil {

@@ -322,7 +322,8 @@ func scatterWide(t *testing.T, r *rand.Rand) {
 	for range stores {
 		store := querytest.New()
 		fillWide(t, store, r)
-		o := query.Options{ExperimentalFunctions: true, DelayedNameRemoval: r.IntN(2) == 0, StartTimestamps: r.IntN(2) == 0}
+		o := query.Options{ExperimentalFunctions: true, DelayedNameRemoval: r.IntN(2) == 0}
+		ignoreStarts := r.IntN(2) == 0
 		wo, fo := o, o
 		a := &asking{whole: newEngine(t, store, &wo)}
 		var s *spread
@@ -331,7 +332,7 @@ func scatterWide(t *testing.T, r *rand.Rand) {
 		for range queries {
 			a.expr = g.vector(1 + r.IntN(3))
 			a.start, a.end, a.step = g.span()
-			a.o = query.QueryOptions{Lookback: time.Duration(max(0, r.IntN(1600)-1200)) * time.Second}
+			a.o = query.QueryOptions{Lookback: time.Duration(max(0, r.IntN(1600)-1200)) * time.Second, IgnoreStartTimestamps: ignoreStarts}
 			before := s.asked.Load()
 			if a.compare(t); t.Failed() {
 				return

@@ -125,7 +125,7 @@ func (h *head) reviveLocked(s *series, old *store) {
 	s.removeLastEnded()
 
 	if active.tail.Len() > 0 { // the last sample is another one now
-		active.chunks = h.mem.compressTail(&active.tail, active.chunks, math.NaN())
+		active.chunks = h.mem.compressTail(&active.tail, active.chunks, samplebuf.Sample{V: math.NaN()})
 	}
 	if old.maxT > s.lastT { // the newer ones began anew: see fresh
 		s.lastT = old.maxT

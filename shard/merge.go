@@ -19,6 +19,7 @@ type merger struct {
 	intervals   intervals
 	starts      []sourceStart
 	inOrder     bool  // the floats are known to be in order of time, one a timestamp
+	omitStart   int64 // a start timestamp that reads of the head may replace with 0
 	bounds      []int // of sorted runs, in sortFloats
 	overwritten int64 // values that finish dropped for a different one
 	deduped     int64 // samples that deduplication dropped
@@ -34,6 +35,7 @@ func (m *merger) reset() {
 	clear(m.intervals)
 	m.hist, m.intervals = m.hist[:0], m.intervals[:0]
 	m.starts, m.inOrder = m.starts[:0], false
+	m.omitStart = 0
 	m.overwritten, m.deduped, m.deleted = 0, 0, 0
 }
 

@@ -28,6 +28,7 @@ type sampleRun struct {
 	rank   int // at equal timestamps, the higher rank wins
 	t      []int64
 	v      []float64
+	starts reduce.Starts
 	next   int // the samples before it have been flushed, and remain only because they affect the choice among senders
 }
 
@@ -42,7 +43,7 @@ func (o *overlaps) reset(senders int) {
 	}
 }
 
-func (o *overlaps) add(sender, rank int, t []int64, v []float64) {
+func (o *overlaps) add(sender, rank int, t []int64, v []float64, starts reduce.Starts) {
 	if len(t) == 0 {
 		return
 	}
@@ -51,7 +52,8 @@ func (o *overlaps) add(sender, rank int, t []int64, v []float64) {
 	}
 	r := o.free[len(o.free)-1]
 	o.free = o.free[:len(o.free)-1]
-	*r = sampleRun{sender: sender, rank: rank, t: append(r.t[:0], t...), v: append(r.v[:0], v...)}
+	starts.Each = append(r.starts.Each[:0], starts.Each...)
+	*r = sampleRun{sender: sender, rank: rank, t: append(r.t[:0], t...), v: append(r.v[:0], v...), starts: starts}
 	o.runs = append(o.runs, r)
 	slices.SortStableFunc(o.runs, func(a, b *sampleRun) int { return cmp.Compare(a.rank, b.rank) })
 }
@@ -81,7 +83,7 @@ func (o *overlaps) flush(dst *reduce.Reducer, maxT int64) error {
 		return nil
 	}
 
-	o.gather(o.choiceStart(minT), o.choiceEnd(maxT))
+	commonStart := o.gather(o.choiceStart(minT), o.choiceEnd(maxT))
 	o.advance(maxT)
 
 	var out *model.Columns
@@ -101,7 +103,11 @@ func (o *overlaps) flush(dst *reduce.Reducer, maxT int64) error {
 
 	from, _ := slices.BinarySearch(out.T, minT)
 	to := countUpTo(out.T, maxT)
-	return dst.Add(out.T[from:to], out.V[from:to], nil)
+	starts := reduce.Starts{Common: commonStart}
+	if len(out.ST) > 0 {
+		starts = reduce.StartsOf(out.ST[from:to])
+	}
+	return dst.AddWithStarts(out.T[from:to], out.V[from:to], starts, nil)
 }
 
 // first returns the time of the first sample that has not been flushed.
@@ -132,19 +138,45 @@ func (o *overlaps) choiceEnd(t int64) int64 {
 	return pair.Floor(t) + pair.Bucket + pair.Margin - 1
 }
 
-// gather sets o.parts to the samples between two times, both inclusive.
-func (o *overlaps) gather(minT, maxT int64) {
+// gather sets o.parts to the samples between two times, both inclusive. If they all have the same start timestamp, it
+// returns that instead of copying it.
+func (o *overlaps) gather(minT, maxT int64) (commonStart int64) {
 	for _, m := range o.senders[:len(o.parts)] {
 		m.reset()
 	}
 
+	commonStart, isCommon := o.commonStart(minT, maxT)
 	for _, r := range o.runs {
 		from, _ := slices.BinarySearch(r.t, minT)
 		to := countUpTo(r.t, maxT)
 		c := o.parts[r.sender]
 		c.T = append(c.T, r.t[from:to]...)
 		c.V = append(c.V, r.v[from:to]...)
+
+		if len(r.starts.Each) > 0 {
+			c.ST = append(c.ST, r.starts.Each[from:to]...)
+		}
+		for !isCommon && len(c.ST) < len(c.T) {
+			c.ST = append(c.ST, r.starts.Common)
+		}
 	}
+	return commonStart
+}
+
+// commonStart returns the start timestamp of the runs that overlap a time range, or false if they have several.
+func (o *overlaps) commonStart(minT, maxT int64) (start int64, isCommon bool) {
+	found := false
+	for _, r := range o.runs {
+		if r.t[0] > maxT || r.t[len(r.t)-1] < minT {
+			continue
+		}
+		if len(r.starts.Each) > 0 || found && r.starts.Common != start {
+			return 0, false
+		}
+		start = r.starts.Common
+		found = true
+	}
+	return start, true
 }
 
 // advance marks the samples up to maxT as flushed, and frees the runs that are no longer needed.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/reduce"
 	"github.com/strandline-db/strandline/shard/internal/samplebuf"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -49,12 +50,15 @@ func (x *selected) readPlainHead(dst *model.Columns, w *model.Windows, p *headPa
 		}
 	}
 	p.tail.Prefetch()
-	if p.readsOnlyTail(minT) {
-		return p.readPlain(nil, dst, w, minT, maxT)
+
+	var d *chunk.Decoder
+	if !p.readsOnlyTail(minT) {
+		s := x.sel.reader(dst)
+		defer x.sel.release(s, dst)
+		d = &s.dec
 	}
-	s := x.sel.reader(dst)
-	defer x.sel.release(s, dst)
-	return p.readPlain(&s.dec, dst, w, minT, maxT)
+	_, err := p.readPlain(d, dst, w, minT, maxT)
+	return err
 }
 
 // readsOnlyTail reports whether no chunk has samples from minT on.
@@ -63,22 +67,36 @@ func (a *store) readsOnlyTail(minT int64) bool {
 }
 
 // readPlain fills empty columns with what the windows need of the samples from minT to maxT. The store must
-// be a result of plainHead. d may be nil if readsOnlyTail is true.
-func (a *store) readPlain(d *chunk.Decoder, dst *model.Columns, w *model.Windows, minT, maxT int64) error {
-	skipped, err := a.readInOrder(d, dst, minT, maxT, skippable(w))
-	if skipped > 0 && len(dst.ST) > 0 && err == nil { // start timestamps require all samples
-		dst.Reset()
-		skipped, err = a.readInOrder(d, dst, minT, maxT, samplebuf.Any)
-	}
-	if err != nil {
-		dst.Reset()
-		return err
+// be a result of plainHead. d may be nil if readsOnlyTail is true. If dst.ST remains empty, omitted is the start
+// timestamp of the samples.
+func (a *store) readPlain(d *chunk.Decoder, dst *model.Columns, w *model.Windows, minT, maxT int64) (omitted int64, _ error) {
+	omitted = a.omittableStart(w)
+	skipped, err := a.readInOrder(d, dst, minT, maxT, skippable(w), omitted)
+	if w.Starts == model.NoStarts {
+		dst.ST = dst.ST[:0]
 	}
 	clipColumns(dst, minT, maxT)
+
+	// Where the start timestamp changes, the previous one matters too, and deltas require all samples.
+	if len(dst.ST) > 0 && err == nil {
+		lacksStarts := omitted != 0 && slices.ContainsFunc(dst.ST, func(st int64) bool { return st != 0 })
+		if lacksStarts || skipped > 0 && mayBeDeltas(reduce.StartsOf(dst.ST)) {
+			dst.Reset()
+			skipped, err = a.readInOrder(d, dst, minT, maxT, samplebuf.Any, 0)
+			clipColumns(dst, minT, maxT)
+		} else if omitted != 0 {
+			dst.ST = dst.ST[:0]
+		}
+	}
+
+	if err != nil {
+		dst.Reset()
+		return 0, err
+	}
 	if skipped > 0 {
 		addSkipped(dst, skipped)
 	}
-	return nil
+	return omitted, nil
 }
 
 // skippable returns the shape of the chunks of which the windows need only the number of samples.

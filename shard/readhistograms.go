@@ -25,6 +25,8 @@ type histogramReader struct {
 	sources []histogramSource // by time
 	stale   []int64           // timestamps of float stale markers, sorted
 	out     histogramReducer
+	windows model.Windows
+	search  startSearch
 
 	chunk   chunk.Histograms
 	counts  []int64 // of the rollup in chunk
@@ -72,6 +74,8 @@ func (x *selected) readHistograms(dst *model.Columns, w *model.Windows, plan *bl
 // start prepares a read, and returns false if the series has no histograms or requires gather.
 func (r *histogramReader) start(s *seriesReader, dst *model.Columns, w *model.Windows, x *selected) bool {
 	r.s, r.dst = s, dst
+	r.windows = *w
+	r.search.done = false
 	if x.needsGather() || !reduce.Supports(w) || r.list(x) != nil || len(r.sources) == 0 {
 		return false
 	}
@@ -85,8 +89,9 @@ func (r *histogramReader) predict(s *seriesReader, dst *model.Columns, w *model.
 	if !r.start(s, dst, w, x) {
 		return false
 	}
-	for _, src := range r.sources {
-		if p := &r.parts[src.part]; p.b != nil && p.b.r.Tiered() && !r.openRollup(x, p, src.meta) {
+	for i, src := range r.sources {
+		expectsProbe := w.Starts == model.AllStarts || w.Starts != model.NoStarts && i == len(r.sources)-1
+		if p := &r.parts[src.part]; p.b != nil && p.b.r.Tiered() && (expectsProbe || !r.openRollup(x, p, src.meta)) {
 			add(p.b.r, &s.metas[src.meta])
 		}
 	}
@@ -250,14 +255,55 @@ func (r *histogramReader) read(x *selected) error {
 func (r *histogramReader) addFromBlock(x *selected, p *windowPart, meta int) error {
 	m := &r.s.metas[meta]
 	if r.openRollup(x, p, meta) {
-		r.dst.RolledUp += int64(m.Count)
-		return r.out.addChunk(&r.chunk, r.counts, p.minT, p.maxT)
+		found, err := r.startOf(meta)
+		if err != nil {
+			return err
+		}
+		if !found.varies {
+			return r.addRollup(p, m, found.first)
+		}
 	}
+
 	data, err := r.s.block(p.b).Chunk(m)
 	if err != nil {
 		return err
 	}
 	return r.addChunk(p, data)
+}
+
+// startOf returns the start timestamps of a chunk in a block, if they are requested.
+func (r *histogramReader) startOf(meta int) (chunkStart, error) {
+	if r.windows.Starts == model.NoStarts {
+		return chunkStart{}, nil
+	}
+	if r.search.done {
+		return r.search.found[meta], nil
+	}
+
+	r.search.begin(r.s, &r.windows)
+	var newest newestStart
+	for _, src := range r.sources {
+		if b := r.parts[src.part].b; b != nil {
+			r.search.add(b, src.meta)
+		} else if src.tail != nil {
+			// Without a start timestamp, the sample may be a stale marker.
+			newest = newestStart{t: src.maxT, start: src.tail.last.st, known: src.tail.last.st != 0}
+		}
+	}
+
+	_, err := r.search.run(newest)
+	return r.search.found[meta], err
+}
+
+// addRollup adds the rollup in r.chunk, whose samples all have one start timestamp.
+func (r *histogramReader) addRollup(p *windowPart, m *block.ChunkMeta, start int64) error {
+	h := &r.chunk
+	for start != 0 && len(h.ST) < len(h.T) {
+		h.ST = append(h.ST, start)
+	}
+
+	r.dst.RolledUp += int64(m.Count)
+	return r.out.addChunk(h, r.counts, p.minT, p.maxT)
 }
 
 // openRollup opens the rollup of a chunk in r.chunk, if there is one that gives exact results.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/reduce"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -77,7 +78,7 @@ func (r *windowReader) readDownsampled() error {
 			if len(s.m.hist) > 0 {
 				return errNotFloats
 			}
-			if err := r.checkStarts(&s.m.cols); err != nil {
+			if _, err := requestedStarts(&r.windows, s.m.cols.ST); err != nil {
 				return err
 			}
 			s.m, ir.gathered[i] = ir.gathered[i], s.m
@@ -198,7 +199,7 @@ func (r *windowReader) addParts(parts []*model.Columns) error {
 	}
 	sel := r.intervals.senders[0].sel
 	visible := floatsBetween(c, sel.minT, min(sel.maxT, math.MaxInt64-1)+1)
-	return r.reducer.Add(visible.T, visible.V, nil)
+	return r.reducer.AddWithStarts(visible.T, visible.V, reduce.StartsOf(visible.ST), nil)
 }
 
 // addInterval adds an interval from its real samples, and returns false if they are not enough.
@@ -219,6 +220,7 @@ func (r *windowReader) addInterval(iv *rollup.Interval) bool {
 			r.noteEstimate(model.Estimate{MinT: iv.T[i] + 1, MaxT: iv.T[i+1] - 1, Last: iv.V[i], Gauge: gauge, Irregular: irregular})
 		}
 	}
+	r.reducer.SetStart(iv.ST)
 	return r.reducer.AddSeries(iv.Series(&r.intervals.series), 0, len(iv.T), &stats)
 }
 

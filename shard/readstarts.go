@@ -2,116 +2,182 @@ package shard
 
 import (
 	"errors"
+	"math"
 	"slices"
 
-	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/prometheus/prometheus/model/value"
+
+	"github.com/strandline-db/strandline/shard/internal/reduce"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
-// Chunk statistics and rollups have no start timestamps. A windowReader therefore checks the samples
-// that it decodes, and some of the chunks that it summarizes, for those that model.Windows.Starts requests.
+// This file gives a windowReader the start timestamps that model.Windows.Starts requests.
 
-// errNeedsStarts means that a series must be read in full, with its start timestamps.
-var errNeedsStarts = errors.New("the query needs the start timestamps of the series")
+// errDeltas means that a series must be read in full, because it may have deltas.
+var errDeltas = errors.New("the series may have deltas")
 
-// canCheckStarts reports whether the start timestamps of a series can be checked without gather and,
-// if all of them are needed, without an extra request to the object store.
-func (x *selected) canCheckStarts(starts model.Starts) bool {
-	tiered := func(p blockPart) bool { return p.b.r.Tiered() }
-	return starts != model.AllStarts || !x.needsGather() && !slices.ContainsFunc(x.blocks, tiered)
+// requestedStarts returns the start timestamps of consecutive samples if the windows request them. It fails with errDeltas.
+func requestedStarts(w *model.Windows, st []int64) (reduce.Starts, error) {
+	if w.Starts == model.NoStarts {
+		return reduce.Starts{}, nil
+	}
+
+	starts := reduce.StartsOf(st)
+	if mayBeDeltas(starts) {
+		return starts, errDeltas
+	}
+	return starts, nil
 }
 
-// checkStarts returns errNeedsStarts if the query needs the start timestamps of consecutive samples.
-func (r *windowReader) checkStarts(c *model.Columns) error {
-	if r.starts == model.NoStarts || len(c.ST) == 0 {
-		return nil
-	}
-	needed := false
-	switch {
-	case r.starts != model.ChangingStarts:
-		needed = slices.ContainsFunc(c.ST, func(st int64) bool { return st != 0 })
-	case len(c.ST) > 2:
-		needed = suggestDeltas(c.ST)
-	default: // too few to compare, but a cumulative counter starts before its first sample
-		latest := max(temporality.Start(c.ST[0]), temporality.Start(c.ST[len(c.ST)-1]))
-		needed = suggestDeltas(c.ST) || latest != 0 && latest >= r.firstTimestamp(c)
-	}
-	if needed {
-		return errNeedsStarts
-	}
-	return nil
+// mayBeDeltas reports whether any start timestamp is recorded as that of a delta, or looks like one.
+func mayBeDeltas(starts reduce.Starts) bool {
+	return temporality.IsDelta(starts.Common) || slices.ContainsFunc(starts.Each, temporality.IsDelta) || changesTwice(starts.Each)
 }
 
-// mayNeedStarts reports whether checkStarts can fail for samples, whatever precedes them.
-func mayNeedStarts(c *model.Columns, starts model.Starts) bool {
-	if starts == model.NoStarts || len(c.ST) == 0 {
-		return false
-	}
-	return starts != model.ChangingStarts || len(c.ST) <= 2 || suggestDeltas(c.ST)
-}
-
-// suggestDeltas reports whether start timestamps are those of deltas, or may be.
-func suggestDeltas(st []int64) bool {
-	return slices.ContainsFunc(st, temporality.IsDelta) || changesTwice(st)
-}
-
-// changesTwice reports whether two consecutive values each differ from the one before.
+// changesTwice reports whether a sample has a start timestamp that neither of its neighbors has.
 func changesTwice(st []int64) bool {
-	for i := 2; i < len(st); i++ {
-		if st[i] != st[i-1] && st[i-1] != st[i-2] {
+	for i := 1; i < len(st)-1; i++ {
+		if st[i] != 0 && st[i] != st[i-1] && st[i] != st[i+1] {
 			return true
 		}
 	}
 	return false
 }
 
-// firstTimestamp returns the earliest timestamp of c, of the listed chunks and of the preceding read.
-func (r *windowReader) firstTimestamp(c *model.Columns) int64 {
-	first := min(c.T[0], r.preceding)
-	for _, ref := range r.order {
-		first = min(first, r.s.metas[ref.meta].MinT)
+// omittableStart returns the start timestamp that the newest floats probably have, if a read can omit it, and otherwise 0.
+func (a *store) omittableStart(w *model.Windows) int64 {
+	if start := a.tail.FirstStart(); reduce.OmitsStart(w, start) {
+		return start
 	}
-	return first
+	return 0
 }
 
-// checksSummarized reports whether the chunk at an index of r.order is checked even if it is summarized.
-// That is every chunk if the metric is expected to have deltas. Otherwise, it is the first and the last one, unless that
-// would cost a request to the object store.
-func (r *windowReader) checksSummarized(i int) bool {
-	if r.starts != model.ChangingStarts {
-		return r.starts != model.NoStarts
+// addHead decodes the head of a sender, and adds it to the pending samples. The chunks of the sender must have been listed.
+func (r *windowReader) addHead(sender int, ks keeps, gone deletes) error {
+	x, c := r.senders[sender], &r.s.m.cols
+	omitted := x.heads[len(x.heads)-1].omittableStart(&r.windows)
+	if err := r.decodeHead(x, ks, gone, omitted); err != nil {
+		return err
 	}
-	return (i == 0 || i == len(r.order)-1) && !r.parts[r.order[i].part].b.r.Tiered()
-}
 
-// checkChunk is checkStarts for a chunk, which it decodes only if it has start timestamps.
-func (r *windowReader) checkChunk(ref chunkRef) error {
-	p, m := &r.parts[ref.part], &r.s.metas[ref.meta]
-	r.s.plan = r.plans[p.sender]
-	data, err := r.s.chunk(p.b, m)
-	if err == nil && !chunk.HasStarts(data) {
-		return nil
+	// Where the start timestamp changes, the previous one matters too.
+	if omitted != 0 && len(c.ST) > 0 && r.windows.Starts != model.NoStarts {
+		omitted = 0
+		if err := r.decodeHead(x, ks, gone, 0); err != nil {
+			return err
+		}
 	}
-	c, err := r.decode(p, m)
+
+	starts, err := requestedStarts(&r.windows, c.ST)
 	if err != nil {
-		return r.senders[p.sender].sel.q.blocks.suspect(p.b, err)
+		return err
 	}
-	return r.checkStarts(c)
+	if omitted != 0 && r.windows.Starts != model.NoStarts {
+		starts.Common = omitted
+	}
+
+	r.pending.add(sender, math.MaxInt, c.T, c.V, starts)
+	r.newest[sender] = newestStartOf(c, starts)
+	return nil
 }
 
-// checkEarly returns errNeedsStarts if the header of a listed chunk shows that the series must be read
-// in full. That avoids decoding the head twice.
-func (r *windowReader) checkEarly() error {
-	if r.starts < model.ExpectedStarts || len(r.order) == 0 {
-		return nil
+// decodeHead sets r.s.m to the visible floats in the head of a series.
+func (r *windowReader) decodeHead(x *selected, ks keeps, gone deletes, omitStart int64) error {
+	m := &r.s.m
+	m.reset()
+	m.omitStart = omitStart
+	r.s.ex = r.s.ex[:0]
+	if err := x.gatherHead(r.s, ks, gone); err != nil {
+		return err
 	}
-	b, m := r.parts[r.order[0].part].b, &r.s.metas[r.order[0].meta]
-	if b.r.Tiered() {
-		return nil
-	}
-	if data, err := r.s.chunk(b, m); err == nil && chunk.HasStarts(data) { // reading the chunk reports an error
-		return errNeedsStarts
+
+	m.finish()
+	m.clipInPlace(x.sel.minT, x.sel.maxT)
+	if len(m.hist) > 0 {
+		return errNotFloats
 	}
 	return nil
+}
+
+// newestStartOf describes the last float that is not a stale marker.
+func newestStartOf(c *model.Columns, starts reduce.Starts) newestStart {
+	for i, v := range slices.Backward(c.V) {
+		switch {
+		case value.IsStaleNaN(v):
+		case len(starts.Each) > 0:
+			return newestStart{t: c.T[i], start: starts.Each[i], known: true}
+		default:
+			return newestStart{t: c.T[i], start: starts.Common, known: true}
+		}
+	}
+	return newestStart{}
+}
+
+// summarizeWithStart is summarize for a read that may need start timestamps. It returns false if the samples of the
+// chunk have several.
+func (r *windowReader) summarizeWithStart(ref chunkRef) (bool, error) {
+	if r.windows.Starts == model.NoStarts {
+		return r.summarize(ref), nil
+	}
+
+	// The search is postponed until it can be useful, because short ranges decode all chunks anyway.
+	if !r.search.done {
+		if !r.maySummarize(ref) {
+			return false, nil
+		}
+		if err := r.searchStarts(); err != nil {
+			return false, err
+		}
+	}
+
+	found := r.search.found[ref.meta]
+	if found.varies {
+		return false, nil
+	}
+	r.reducer.SetStart(found.first)
+	return r.summarize(ref), nil
+}
+
+// maySummarize returns false if summarize would.
+func (r *windowReader) maySummarize(ref chunkRef) bool {
+	m, grid := &r.s.metas[ref.meta], int64(0)
+	if file := r.parts[ref.part].b.rollups.Load(); file != nil {
+		grid = file.Grid
+	}
+	return r.reducer.MaySummarize(m.MinT, m.MaxT, grid)
+}
+
+// searchStarts finds the start timestamps of the chunks of all senders.
+func (r *windowReader) searchStarts() error {
+	r.search.begin(r.s, &r.windows)
+	for sender, x := range r.senders {
+		for _, ref := range r.order {
+			if p := &r.parts[ref.part]; p.sender == sender {
+				r.search.add(p.b, int(ref.meta))
+			}
+		}
+
+		r.s.plan = r.plans[sender]
+		if b, err := r.search.run(r.newest[sender]); err != nil {
+			if err := r.s.orOmit(b, err); err != nil {
+				return x.sel.q.blocks.suspect(b, err)
+			}
+		}
+	}
+	return nil
+}
+
+// expectsProbe reports whether searchStarts will probably read the chunk at an index of r.order.
+func (r *windowReader) expectsProbe(i int) bool {
+	if r.windows.Starts == model.NoStarts || r.windows.Starts == model.AllStarts {
+		return r.windows.Starts == model.AllStarts
+	}
+
+	newest := r.newest[r.parts[r.order[i].part].sender]
+	if newest.known {
+		return i == 0 && newest.start != 0 && !reduce.OmitsStart(&r.windows, newest.start)
+	}
+	from, _ := r.reducer.Span()
+	return i == len(r.order)-1 || i == 0 && r.s.metas[r.order[i].meta].MinT > from
 }

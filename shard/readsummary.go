@@ -39,7 +39,7 @@ type windowSummary struct {
 }
 
 func (s *windowSummary) size() int {
-	return int(unsafe.Sizeof(*s)) + cap(s.chunk) + 8*(cap(s.rest.T)+cap(s.rest.V)) + 4*cap(s.rest.N)
+	return int(unsafe.Sizeof(*s)) + cap(s.chunk) + 8*(cap(s.rest.T)+cap(s.rest.V)+cap(s.rest.Starts.Each)) + 4*cap(s.rest.N)
 }
 
 // readSummarized is ReadWindows for a single long window. It returns false, and leaves dst empty, if the series
@@ -108,7 +108,7 @@ func (x *selected) summary(s *seriesReader, w *model.Windows, blocks uint64, min
 	switch err := summary.fill(s, x, w); {
 	case err == nil:
 		summary.usable = true
-	case errors.Is(err, errNoSummary), errors.Is(err, errNotFloats), errors.Is(err, errNeedsStarts), errors.Is(err, reduce.ErrInexact):
+	case errors.Is(err, errNoSummary), errors.Is(err, errNotFloats), errors.Is(err, errDeltas), errors.Is(err, reduce.ErrInexact):
 		summary.chunk = nil
 	default:
 		return nil
@@ -126,7 +126,6 @@ func (ws *windowSummary) fill(s *seriesReader, x *selected, w *model.Windows) er
 	r, c := &s.windowed, &s.summarized
 	defer r.clear()
 	senders := []*selected{{key: x.unpackedKey(), blocks: x.blocks, sel: x.sel}}
-	first := int64(math.MaxInt64) // of the samples up to the edge
 	read := func(minT, maxT int64, need model.Need) error {
 		c.Reset()
 		part := &model.Windows{First: maxT, Width: maxT - minT + 1, Count: 1, Need: need, Starts: w.Starts}
@@ -134,12 +133,12 @@ func (ws *windowSummary) fill(s *seriesReader, x *selected, w *model.Windows) er
 			return errNoSummary
 		}
 		r.plans = append(r.plans, nil)
-		r.preceding = first
 		return r.read(part)
 	}
 	if err := read(ws.minT, ws.edge, model.NeedAll); err != nil {
 		return err
 	}
+	r.reducer.RestoreStarts()
 	clipColumns(c, ws.minT, ws.edge)
 	if n := min(len(c.T), edgeSamples); n > 0 {
 		if n < len(c.T) {
@@ -148,9 +147,8 @@ func (ws *windowSummary) fill(s *seriesReader, x *selected, w *model.Windows) er
 		if s.enc == nil {
 			s.enc = &chunk.Encoder{}
 		}
-		s.data = s.enc.Floats(s.data[:0], c.T[:n], c.V[:n], nil)
+		s.data = s.enc.Floats(s.data[:0], c.T[:n], c.V[:n], c.ST[:min(n, len(c.ST))])
 		ws.chunk = slices.Clone(s.data)
-		first = c.T[0]
 		ws.maxT = c.T[n-1]
 	}
 	if ws.edge == w.First {
@@ -182,7 +180,8 @@ func (ws *windowSummary) read(s *seriesReader, dst *model.Columns, w *model.Wind
 			return err
 		}
 		from, _ := slices.BinarySearch(c.T, minT)
-		if err := r.Add(c.T[from:], c.V[from:], nil); err != nil {
+		starts := reduce.StartsOf(c.ST[min(from, len(c.ST)):])
+		if err := r.AddWithStarts(c.T[from:], c.V[from:], starts, nil); err != nil {
 			return err
 		}
 	}
@@ -196,17 +195,23 @@ func (ws *windowSummary) read(s *seriesReader, dst *model.Columns, w *model.Wind
 		return r.Finish()
 	}
 	c.Reset()
-	if err := head.readPlain(&s.dec, c, w, minT, maxT); err != nil {
+	omitted, err := head.readPlain(&s.dec, c, w, minT, maxT)
+	if err != nil {
 		return err
 	}
 	dst.Summarized += c.Summarized
+
+	starts := reduce.Starts{Common: omitted}
+	if len(c.ST) > 0 {
+		starts = reduce.StartsOf(c.ST)
+	}
 	switch {
-	case mayNeedStarts(c, w.Starts):
-		return errNeedsStarts
+	case w.Starts != model.NoStarts && mayBeDeltas(starts):
+		return errDeltas
 	case len(c.N) > 0:
-		err = r.AddSummary(&reduce.Summary{T: c.T, V: c.V, N: c.N})
+		err = r.AddSummary(&reduce.Summary{T: c.T, V: c.V, N: c.N, Starts: starts})
 	default:
-		err = r.Add(c.T, c.V, nil)
+		err = r.AddWithStarts(c.T, c.V, starts, nil)
 	}
 	if err != nil {
 		return err

@@ -122,7 +122,7 @@ func TestRepeatedWindowsKeepDeltas(t *testing.T) {
 		}
 		w.writeCounter(w.now, w.now+600_000, func(t int64) int64 { return t - 30_000 })
 		for range 3 {
-			c := w.compareReads(r, model.Windows{First: w.now, Width: dayMillis, Count: 1, Need: model.NeedCounter, Starts: model.ChangingStarts})[0]
+			c := w.compareReads(r, model.Windows{First: w.now, Width: dayMillis, Count: 1, Need: model.NeedCounter, Starts: model.CounterStarts})[0]
 			require.Len(t, c.ST, 500, "start timestamps, flushed: %v", flushed)
 			require.Empty(t, c.N, "sample counts, flushed: %v", flushed)
 		}
@@ -136,7 +136,7 @@ func TestRepeatedWindowsKeepSparseDeltas(t *testing.T) {
 		w.writeCounter(at, at+1, func(t int64) int64 { return t - dayMillis })
 		w.maintain(r)
 	}
-	win := model.Windows{First: 4*dayMillis - hourMillis, Width: 2 * dayMillis, Count: 1, Need: model.NeedCounter, Starts: model.ChangingStarts}
+	win := model.Windows{First: 4*dayMillis - hourMillis, Width: 2 * dayMillis, Count: 1, Need: model.NeedCounter, Starts: model.CounterStarts}
 	for i := range 3 {
 		c := w.compareReads(r, win)[0]
 		require.Equal(t, []int64{dayMillis, 2 * dayMillis}, c.ST, "start timestamps of read %d", i)

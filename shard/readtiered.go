@@ -169,7 +169,7 @@ func (r *windowReader) predict(s *seriesReader, dst *model.Columns, w *model.Win
 		covered = max(covered, m.MaxT)
 		// Once a sum has been computed from samples that are not integers, it needs all of them.
 		raw = raw && w.Need == model.NeedSum || overlapped || !r.summarize(ref)
-		if p.b.r.Tiered() && (raw || r.checksSummarized(i)) {
+		if p.b.r.Tiered() && (raw || r.expectsProbe(i)) {
 			add(p.b.r, m)
 		}
 	}

@@ -78,11 +78,10 @@ func readWindows(dst *model.Columns, w *model.Windows, senders []*selected) (mod
 	if err != nil {
 		dst.Reset()
 	}
-	dst.ST = dst.ST[:0] // only estimates can have added some
-	if errors.Is(err, errNeedsStarts) && len(senders) == 1 {
+	if errors.Is(err, errDeltas) && len(senders) == 1 {
 		return model.Merged{OK: true}, senders[0].Read(dst)
 	}
-	if errors.Is(err, errNotFloats) || errors.Is(err, errNeedsStarts) {
+	if errors.Is(err, errNotFloats) || errors.Is(err, errDeltas) {
 		return model.Merged{}, nil
 	}
 	return model.Merged{OK: true, Dropped: r.pending.outcome.Dropped, Switches: r.pending.outcome.Switches}, err
@@ -100,9 +99,9 @@ type windowReader struct {
 	senders []*selected
 	room    [2]*selected  // for senders
 	plans   []*block.Plan // by sender
-	starts  model.Starts
-	// preceding is the first timestamp in the window if an earlier read has covered its start, or math.MaxInt64.
-	preceding int64
+	windows model.Windows
+	newest  []newestStart // by sender
+	search  startSearch
 
 	reducer reduce.Reducer
 	parts   []windowPart
@@ -131,11 +130,7 @@ func (r *windowReader) start(s *seriesReader, dst *model.Columns, w *model.Windo
 	r.dst = dst
 	r.senders = append(r.room[:0], senders...)
 	r.plans = r.plans[:0]
-	r.starts = w.Starts
-	r.preceding = math.MaxInt64
-	if slices.ContainsFunc(senders, func(x *selected) bool { return !x.canCheckStarts(w.Starts) }) {
-		return false
-	}
+	r.windows = *w
 	return reduce.Supports(w) && (!slices.ContainsFunc(senders, (*selected).needsGather) || r.splitDownsampled())
 }
 
@@ -160,6 +155,8 @@ func (r *windowReader) listAll(w *model.Windows) error {
 	r.order = r.order[:0]
 	r.s.metas = r.s.metas[:0]
 	r.rollups.part = nil
+	r.search.done = false
+	r.newest = append(r.newest[:0], make([]newestStart, len(r.senders))...)
 
 	for sender, x := range r.senders {
 		if err := r.list(sender, x); err != nil {
@@ -267,21 +264,10 @@ func (r *windowReader) list(sender int, x *selected) (err error) {
 			return sel.q.blocks.suspect(r.parts[i].b, err)
 		}
 	}
-	if err := r.checkEarly(); err != nil || len(x.heads) == 0 {
-		return err
+	if len(x.heads) == 0 {
+		return nil
 	}
-	m := &r.s.m
-	m.reset()
-	r.s.ex = r.s.ex[:0]
-	if err := x.gatherHead(r.s, ks, gone); err != nil {
-		return err
-	}
-	m.finish()
-	if m.clipInPlace(sel.minT, sel.maxT); len(m.hist) > 0 {
-		return errNotFloats
-	}
-	r.pending.add(sender, math.MaxInt, m.cols.T, m.cols.V)
-	return r.checkStarts(&m.cols)
+	return r.addHead(sender, ks, gone)
 }
 
 func (r *windowReader) listChunks(part int) (err error) {
@@ -321,24 +307,27 @@ func (r *windowReader) readChunk(rest []chunkRef) error {
 			return err
 		}
 	}
-	if alone && r.summarize(rest[0]) {
-		if r.checksSummarized(len(r.order) - len(rest)) {
-			return r.checkChunk(rest[0])
+
+	if alone {
+		if summarized, err := r.summarizeWithStart(rest[0]); summarized || err != nil {
+			return err
 		}
-		return nil
 	}
+
 	c, err := r.decode(p, m)
 	if err != nil {
 		return r.senders[p.sender].sel.q.blocks.suspect(p.b, err)
 	}
-	if err := r.checkStarts(c); err != nil {
+	starts, err := requestedStarts(&r.windows, c.ST)
+	if err != nil {
 		return err
 	}
+
 	if alone {
-		return r.reducer.Add(c.T, c.V, &m.Stats)
+		return r.reducer.AddWithStarts(c.T, c.V, starts, &m.Stats)
 	}
 	rank := slices.IndexFunc(r.senders[p.sender].blocks, func(b blockPart) bool { return b.b == p.b })
-	r.pending.add(p.sender, rank, c.T, c.V)
+	r.pending.add(p.sender, rank, c.T, c.V, starts)
 	return nil
 }
 

@@ -45,9 +45,6 @@ func (r *histogramReducer) reset(dec *chunk.Decoder, dst *model.Columns, w *mode
 	r.dec, r.dst, r.need, r.stale = dec, dst.Histograms, w.Need, stale
 	r.omitted, r.hasPrevious, r.adjacent = false, false, false
 	r.starts = w.Starts != model.NoStarts
-	if w.Starts == model.AllStarts {
-		r.need = model.NeedAll
-	}
 }
 
 func (r *histogramReducer) release() {
@@ -215,7 +212,7 @@ func (r *histogramReducer) addCell(from, to int, starts bool) error {
 			samples += r.counts[i] - 1
 		}
 		// The last row of each layout is kept so that query statistics weigh omitted rows correctly.
-		if i > from && i < keepFrom && !(whole && i >= r.layoutEnd-1) && !(r.need == model.NeedCounter && (r.irregular[i] || r.irregular[i+1])) {
+		if i > from && i < keepFrom && !(whole && i >= r.layoutEnd-1) && !(r.need == model.NeedCounter && r.adjoinsReset(i)) {
 			continue
 		}
 		if err := r.appendRow(i, starts && i == from); err != nil {
@@ -224,6 +221,12 @@ func (r *histogramReducer) addCell(from, to int, starts bool) error {
 		r.dst.N, r.omitted, samples = append(r.dst.N, int32(samples)), r.omitted || samples > 1, 0
 	}
 	return nil
+}
+
+// adjoinsReset reports whether a counter reset may precede or follow a row, which must not be the first or the last.
+func (r *histogramReducer) adjoinsReset(i int) bool {
+	st := r.h.ST
+	return r.irregular[i] || r.irregular[i+1] || r.starts && len(st) > 0 && (st[i] != st[i-1] || st[i] != st[i+1])
 }
 
 // appendRow appends an entry. starts reports whether r.previous precedes the row.

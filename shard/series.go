@@ -163,7 +163,7 @@ func (s *series) addFloat(h *headMem, t int64, v float64, st int64) outcome {
 func (s *series) addInOrder(h *headMem, a *store, x samplebuf.Sample) {
 	a.widen(x.T)
 	if a.tail.Len() == s.tailLimit(len(a.chunks) > 0) {
-		a.chunks = h.compressTail(&a.tail, a.chunks, x.V)
+		a.chunks = h.compressTail(&a.tail, a.chunks, x)
 	}
 	s.addToTail(h, &a.tail, x)
 }
@@ -271,8 +271,8 @@ func (s *series) tailLimit(hasChunks bool) int {
 	return int(tailCap/2 + (s.no/alike+tailCap/2)%tailCap)
 }
 
-// compressTail empties a tail, and returns chunks with its samples appended. next is the value that follows them, or NaN.
-func (h *headMem) compressTail(tail *samplebuf.Tail, chunks samplebuf.Chunks, next float64) samplebuf.Chunks {
+// compressTail empties a tail, and returns chunks with its samples appended. next is as in samplebuf.Chunks.Append.
+func (h *headMem) compressTail(tail *samplebuf.Tail, chunks samplebuf.Chunks, next samplebuf.Sample) samplebuf.Chunks {
 	h.scratch.Reset()
 	tail.Read(&h.scratch)
 	grown := chunks.Append(&h.enc, &h.buf, &h.scratch, next)
@@ -301,7 +301,7 @@ func (a *store) readWithin(d *chunk.Decoder, m *merger, minT, maxT int64) error 
 		return nil
 	}
 	m.begin()
-	if _, err := a.readInOrder(d, &m.cols, minT, maxT, samplebuf.Any); err != nil {
+	if _, err := a.readInOrder(d, &m.cols, minT, maxT, samplebuf.Any, m.omitStart); err != nil {
 		return err
 	}
 	a.outOfOrder.Each(func(x samplebuf.Sample) { m.float(x.T, x.V, x.ST) })
@@ -319,17 +319,19 @@ func (a *store) readWithin(d *chunk.Decoder, m *merger, minT, maxT int64) error 
 }
 
 // readInOrder appends the in-order floats from minT to maxT, and maybe others. It skips chunks of a shape, as
-// samplebuf.Chunks.Read does.
-func (a *store) readInOrder(d *chunk.Decoder, c *model.Columns, minT, maxT int64, skip samplebuf.Shape) (skipped int, err error) {
+// samplebuf.Chunks.Read does. Samples with omitStart may be read as if they had no start timestamp.
+func (a *store) readInOrder(d *chunk.Decoder, c *model.Columns, minT, maxT int64, skip samplebuf.Shape, omitStart int64) (skipped int, err error) {
 	tailStart := int64(math.MaxInt64)
 	if a.tail.Len() > 0 {
 		tailStart = a.tail.First()
 	}
 	if !a.readsOnlyTail(minT) {
+		d.OmitStart = omitStart
 		skipped, err = a.chunks.Read(d, c, minT, maxT, tailStart, skip)
+		d.OmitStart = 0
 	}
 	if tailStart <= maxT {
-		a.tail.Read(c)
+		a.tail.ReadOmitting(c, omitStart)
 	}
 	return skipped, err
 }

@@ -158,7 +158,7 @@ func (s *series) addInline(h *headMem, x samplebuf.Sample) {
 		s.span += uint32(x.T - s.lastT)
 	}
 	if s.tail.Len() == s.tailLimit(s.chunkLen > 0) {
-		s.setInline(h.compressTail(&s.tail, s.inlineChunks(), x.V), s.older())
+		s.setInline(h.compressTail(&s.tail, s.inlineChunks(), x), s.older())
 	}
 	s.addToTail(h, &s.tail, x)
 }

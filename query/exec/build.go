@@ -22,6 +22,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/functions"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // buildFor builds the node of an expression that is evaluated at the steps of g, for a consumer that
@@ -183,7 +184,7 @@ func (ev *evaluation) buildCall(e *parser.Call, g grid, use usage) (node, error)
 				s, err := ev.newSelector(vs, g, a.Range.Milliseconds(), newKernel)
 				if err == nil {
 					s.need, s.function = cmp.Or(functions.Of(e.Func.Name).Need, s.need), e.Func.Name
-					s.starts = startsFor(e.Func.Name, ev.q.StartTimestamps)
+					s.usesStarts = functions.Is(e, functions.Counter) && !ev.q.IgnoreStarts
 					s.shareable = rangeFunctions[e.Func.Name] != nil
 					s.useHistograms(f, use)
 				}
@@ -382,8 +383,8 @@ func (ev *evaluation) prometheusWindow(call promql.FunctionCall, exprs parser.Ex
 			}
 			enh.Ts = g.at(w.from + i)
 			enh.StartTimestamps = nil
-			if w.usesResets() { // resets of native histograms
-				enh.StartTimestamps = &promql.StartTimestamps{Histograms: w.st[w.lo[i]:w.hi[i]]}
+			if len(w.st) > 0 { // resets of native histograms
+				enh.StartTimestamps = &promql.StartTimestamps{Histograms: temporality.AppendStarts(nil, w.st[w.lo[i]:w.hi[i]])}
 			}
 			vec, notes := call(scalars, matrix, exprs, enh)
 			ev.note(notes)

@@ -10,32 +10,21 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/deltas"
 	"github.com/strandline-db/strandline/query/internal/functions"
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/query/internal/simd"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
-// startsFor returns the start timestamps that a range function needs, unless its metric is declared to
-// have deltas. useStarts is the use-start-timestamps feature.
-func startsFor(function string, useStarts bool) model.Starts {
-	switch {
-	case useStarts && functions.Of(function).Has(functions.Counter):
-		return model.AllStarts
-	case functions.Of(function).Has(functions.Deltas):
-		return model.ChangingStarts
-	}
-	return model.NoStarts
-}
-
 // counterKernel computes rate, irate, increase or resets for floats that may have start timestamps.
 type counterKernel struct {
-	function   string
-	seconds    float64 // the divisor of the increase; 0 if there is none
-	cumulative kernel  // ignores start timestamps
-	pos        posrange.PositionRange
-	note       func(annotations.Annotations) // nil if annotations are not needed
+	function      string
+	seconds       float64 // the divisor of the increase; 0 if there is none
+	withoutStarts kernel  // ignores start timestamps
+	readsDeltas   bool    // it recognizes deltas
+	extrapolates  bool    // it is rate or increase
+	pos           posrange.PositionRange
+	note          func(annotations.Annotations) // nil if annotations are not needed
 
 	kinds   deltas.Series
-	starts  []int64 // without their temporality
 	terms   deltas.Terms
 	values  []float64 // of each window, for one kind of window
 	resets  []int32   // the indexes of the samples that follow a reset
@@ -44,11 +33,13 @@ type counterKernel struct {
 }
 
 // withStarts extends the kernel of a range function to start timestamps, if the function can use them.
-func withStarts(function string, width time.Duration, cumulative kernel, pos posrange.PositionRange, note func(annotations.Annotations)) kernel {
-	if startsFor(function, true) == model.NoStarts {
-		return cumulative
+func withStarts(function string, width time.Duration, withoutStarts kernel, pos posrange.PositionRange, note func(annotations.Annotations)) kernel {
+	if !functions.Of(function).Has(functions.Counter) {
+		return withoutStarts
 	}
-	k := &counterKernel{function: function, cumulative: cumulative, pos: pos, note: note}
+	k := &counterKernel{function: function, withoutStarts: withoutStarts, pos: pos, note: note}
+	k.readsDeltas = functions.Of(function).Has(functions.Deltas)
+	k.extrapolates = function == "rate" || function == "increase"
 	if function != "increase" {
 		k.seconds = width.Seconds()
 	}
@@ -57,22 +48,44 @@ func withStarts(function string, width time.Duration, cumulative kernel, pos pos
 
 func (k *counterKernel) compute(w *windows, out []float64) {
 	switch {
-	case len(w.st) > 0 && w.starts == model.AllStarts:
-		k.starts = temporality.AppendStarts(k.starts[:0], w.st)
-		w.st = k.starts
+	case len(w.st) == 0:
+		k.withoutStarts(w, out)
+		k.noteMissingStarts(w)
+	case isConstant(w.st) && !temporality.IsDelta(w.st[0]) && !w.declared.MayHaveDeltas():
+		k.withOneStart(w, out)
+	case !k.readsDeltas || !k.kinds.Reset(w.t, w.st, w.declared):
 		k.withResets(w, out)
-		k.noteOverlaps(w)
-	case !k.kinds.Reset(w.t, w.st, w.declared):
-		k.cumulative(w, out)
+		k.noteOverlaps(w, func(_, _ int32) deltas.Kind { return deltas.Cumulative })
 		k.noteMissingStarts(w)
 	case k.kinds.AllDeltas():
 		k.ofDeltas(w, out)
 		k.noteLongDeltas(w)
 	default:
 		k.byKind(w, out)
+		k.noteOverlaps(w, k.kinds.Kind)
 		k.noteLongDeltas(w)
 		k.noteMissingStarts(w)
 	}
+}
+
+// isConstant reports whether all start timestamps are equal. There must be at least one.
+func isConstant(st []int64) bool { return simd.Equal(st[1:], st[:len(st)-1]) }
+
+// withOneStart is withResets for a counter that has not restarted. Its start matters only in the first windows.
+func (k *counterKernel) withOneStart(w *windows, out []float64) {
+	k.withoutStarts(w, out)
+
+	if n := min(w.startingBefore(temporality.Start(w.st[0])), len(out)); n > 0 && k.extrapolates {
+		k.resets = appendResets(k.resets[:0], w.v[:w.hi[n-1]])
+		k.increases(w, out[:n])
+	}
+}
+
+// startingBefore returns the number of windows that start before a time.
+func (w *windows) startingBefore(t int64) int {
+	starts := w.when
+	starts.first -= w.width
+	return starts.before(t)
 }
 
 // byKind computes each window as its kind requires.
@@ -96,21 +109,12 @@ func (k *counterKernel) byKind(w *windows, out []float64) {
 			}
 		}
 	}
-	replace(deltas.Cumulative, k.cumulative)
-	replace(deltas.Ambiguous, k.cumulative)
-	replace(deltas.Mixed, k.withInferredResets)
+	replace(deltas.Cumulative, k.withResets)
+	replace(deltas.Ambiguous, k.withResets)
 	replace(deltas.Changed, k.ofChanged)
 	if present[deltas.Ambiguous] {
 		k.warn(w, deltas.AmbiguousWarning(w.metric))
 	}
-}
-
-// withInferredResets is withResets for start timestamps that may include a temporality.
-func (k *counterKernel) withInferredResets(w *windows, out []float64) {
-	stored := w.st
-	w.st = k.kinds.Starts()
-	k.withResets(w, out)
-	w.st = stored
 }
 
 // ofChanged computes the windows in which the temporality changes, and skips all others.
@@ -132,7 +136,7 @@ func (k *counterKernel) ofChanged(w *windows, out []float64) {
 
 // noteMissingStarts warns if a window may have deltas that were stored without start timestamps.
 func (k *counterKernel) noteMissingStarts(w *windows) {
-	if !deltas.MayLackStarts(w.declared, w.metric, w.t, w.v) {
+	if !k.readsDeltas || !deltas.MayLackStarts(w.declared, w.metric, w.t, w.v) {
 		return
 	}
 	for i, lo := range w.lo {
@@ -213,20 +217,23 @@ func (w *windows) lastInterval(i int) float64 {
 	return float64(w.t[last]-w.t[last-1]) / 1000
 }
 
+// start returns the start time of the sample at an index, or 0 if it has none.
+func (w *windows) start(i int) int64 { return temporality.Start(w.st[i]) }
+
 // restarts reports whether the start timestamp of the sample at an index marks a counter reset.
 func (w *windows) restarts(i int) bool {
-	return deltas.IsReset(w.st[i-1], w.t[i-1], w.st[i], w.t[i])
+	return deltas.IsReset(w.start(i-1), w.t[i-1], w.start(i), w.t[i])
 }
 
 // withResets computes every window as Prometheus does with use-start-timestamps.
 func (k *counterKernel) withResets(w *windows, out []float64) {
 	k.resets = k.resets[:0]
 	for i := 1; i < len(w.v); i++ {
-		if w.v[i] < w.v[i-1] || w.restarts(i) {
+		if w.v[i] < w.v[i-1] || w.st[i] != w.st[i-1] && w.restarts(i) {
 			k.resets = append(k.resets, int32(i))
 		}
 	}
-	if k.function == "rate" || k.function == "increase" {
+	if k.extrapolates {
 		k.increases(w, out)
 		return
 	}
@@ -313,17 +320,17 @@ func (k *counterKernel) carry(w *windows) bool {
 
 // startsInside reports whether the first sample of a window starts in it, so that the counter was 0 there.
 func (w *windows) startsInside(i int) bool {
-	start := w.st[w.lo[i]]
+	start := w.start(int(w.lo[i]))
 	return start > w.when.at(i)-w.width && start != 0 && start < w.t[w.lo[i]]
 }
 
 // factorFromStart is factor for a window for which startsInside is true. Only its end is extrapolated.
 func (w *windows) factorFromStart(i int, seconds float64) float64 {
 	lo, last := w.lo[i], w.hi[i]-1
-	r := reach{sampled: float64(w.t[last]-w.st[lo]) / 1000, toEnd: float64(w.when.at(i)-w.t[last]) / 1000}
+	r := reach{sampled: float64(w.t[last]-w.start(int(lo))) / 1000, toEnd: float64(w.when.at(i)-w.t[last]) / 1000}
 	between := 0.0
 	if last > lo {
-		between = float64(w.t[last]-w.t[lo]) / 1000 / float64(last-lo)
+		between = float64(w.t[last]-w.t[lo]) / 1000 / float64(w.count(lo, last+1)-1)
 	}
 	if r.toEnd >= between*1.1 {
 		r.toEnd = between / 2
@@ -331,21 +338,25 @@ func (w *windows) factorFromStart(i int, seconds float64) float64 {
 	return r.from(0, seconds)
 }
 
-func (k *counterKernel) noteOverlaps(w *windows) {
-	if k.note != nil && (k.function == "rate" || k.function == "increase") {
-		k.note(w.overlapWarnings(k.pos))
+func (k *counterKernel) noteOverlaps(w *windows, kindOf func(lo, hi int32) deltas.Kind) {
+	if k.note != nil && k.extrapolates {
+		k.note(w.overlapWarnings(k.pos, kindOf))
 	}
 }
 
-// overlapWarnings returns Prometheus' warning for each window in which a sample starts before the previous one.
-func (w *windows) overlapWarnings(pos posrange.PositionRange) (all annotations.Annotations) {
+// overlapWarnings returns Prometheus' warning for each window without deltas in which a sample starts before the previous one.
+func (w *windows) overlapWarnings(pos posrange.PositionRange, kindOf func(lo, hi int32) deltas.Kind) (all annotations.Annotations) {
 	next := 0 // the first window that may need a warning
-	for i := int32(1); int(i) < len(w.st); i++ {
-		if !deltas.Overlaps(w.st[i-1], w.t[i-1], w.st[i]) {
+	for i := 1; i < len(w.st); i++ {
+		if w.st[i] == w.st[i-1] || !deltas.Overlaps(w.start(i-1), w.t[i-1], w.start(i)) {
 			continue
 		}
-		for ; next < len(w.lo) && w.lo[next] < i; next++ {
-			if w.hi[next] > i {
+
+		for ; next < len(w.lo) && int(w.lo[next]) < i; next++ {
+			if int(w.hi[next]) <= i {
+				continue
+			}
+			if kind := kindOf(w.lo[next], w.hi[next]); kind == deltas.Cumulative || kind == deltas.Ambiguous {
 				all.Add(annotations.NewStartTimeOverlapWarning(w.metric, pos))
 			}
 		}

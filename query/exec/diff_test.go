@@ -67,6 +67,8 @@ type comparison struct {
 	repetitions int // see varies; 0: enough for the rarest change of order
 
 	fallback string // why the last query required the Prometheus engine, as a whole or in part
+
+	ignoreStarts bool // see query.QueryOptions.IgnoreStartTimestamps
 }
 
 func newComparison(t *testing.T, s model.Reader, by evaluations) *comparison {
@@ -167,6 +169,7 @@ func (c *comparison) evaluate(expr string, at times) (*query.Result, error) {
 }
 
 func (c *comparison) evaluateWith(expr string, at times, o query.QueryOptions) (*query.Result, error) {
+	o.IgnoreStartTimestamps = c.ignoreStarts
 	if at.step == 0 {
 		return c.e.Instant(context.Background(), expr, time.UnixMilli(at.start), o)
 	}

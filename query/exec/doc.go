@@ -66,7 +66,7 @@
 //     can then use rollups instead of samples (model.WindowedSeries). kernel.go finds the window of
 //     each step, and batch.go distributes the work across CPU cores. range.go and range_*.go implement
 //     the range functions. counter.go and histogram_counter.go extend those for counters to deltas and
-//     to use-start-timestamps. The loops of the range functions and the aggregations leave most of their
+//     to start timestamps. The loops of the range functions and the aggregations leave most of their
 //     steps to internal/simd if the CPU has AVX2.
 //   - aggregate.go and topk.go accumulate series into groups (grouping.go) as they arrive. quantile
 //     needs all series of a group and buffers them (held.go, quantile.go).

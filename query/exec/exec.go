@@ -55,9 +55,8 @@ type Query struct {
 	// StepStats requests statistics per step. It turns off narrowing and sharing, so that the statistics
 	// equal those of the Prometheus engine.
 	StepStats bool
-	// StartTimestamps enables Prometheus' use-start-timestamps feature. Otherwise, start timestamps only
-	// identify deltas.
-	StartTimestamps bool
+	// IgnoreStarts makes counter functions ignore start timestamps, as in a default Prometheus.
+	IgnoreStarts bool
 	// Memory, if set, is used and left for the next query.
 	Memory *Memory
 	// Prepared, if set, is the label work of earlier evaluations of the query. The evaluation updates it.

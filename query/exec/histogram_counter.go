@@ -7,18 +7,29 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/deltas"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
-// usesResets reports whether start timestamps mark counter resets, as with use-start-timestamps.
-func (w *windows) usesResets() bool { return w.starts == model.AllStarts && len(w.st) > 0 }
+// useHistogramStarts sets w.st to the start timestamps of w.hists, unless they affect no window. The windows must be located.
+func (w *windows) useHistogramStarts() {
+	c := w.hists
+	w.st = nil
+	if len(c.ST) == 0 {
+		return
+	}
+
+	w.hasGauges = slices.Contains(c.Hint, histogram.GaugeType)
+	if w.hasGauges || !isConstant(c.ST) || w.startingBefore(temporality.Start(c.ST[0])) > 0 {
+		w.st = c.ST
+	}
+}
 
 // changedTemporality is the reason for a fallback if a window has both delta and cumulative histograms.
 const changedTemporality = "native histograms whose temporality changes"
 
 // histogramKind classifies the native histograms from index lo to before hi.
 func (w *windows) histogramKind(lo, hi int32) deltas.Kind {
-	if len(w.st) == 0 || w.starts == model.AllStarts {
+	if len(w.st) == 0 || !w.hasGauges {
 		return deltas.Cumulative
 	}
 	hints := w.hists.Hint[lo:hi]
@@ -36,7 +47,7 @@ func rateOfHistograms(seconds float64, padded bool) histogramKernel {
 			return x.sumDeltas(w, i, seconds)
 		case kind == deltas.Changed:
 			return nil, unsupported(changedTemporality)
-		case w.usesResets() && w.startsInside(i):
+		case w.startsInside(i):
 			return x.increaseFromStart(w, i, seconds)
 		}
 		return unpadded(x, w, i)
@@ -104,5 +115,5 @@ func (x *histogramScratch) increaseFromStart(w *windows, i int, seconds float64)
 
 // isReset reports whether x.cur, the sample at index i, follows a counter reset since x.prev.
 func (x *histogramScratch) isReset(w *windows, i int) bool {
-	return w.usesResets() && w.restarts(i) || x.cur.DetectReset(&x.prev)
+	return len(w.st) > 0 && w.restarts(i) || x.cur.DetectReset(&x.prev)
 }

@@ -23,7 +23,7 @@ type histogramFunction struct {
 	pos    posrange.PositionRange // of the argument
 	padded bool                   // see nativehist.Padded
 	hints  bool                   // the counter reset hints of the samples are visible
-	// overlaps is set if the function warns about overlapping start timestamps with use-start-timestamps.
+	// overlaps is set if the function warns about overlapping start timestamps.
 	overlaps bool
 }
 
@@ -117,7 +117,7 @@ func (x *histogramScratch) begin(w *windows) {
 	x.reaches = reaches{}
 	n := int32(0)
 	for i, hint := range w.hists.Hint {
-		if hint != histogram.NotCounterReset || i > 0 && w.usesResets() && w.restarts(i) {
+		if hint != histogram.NotCounterReset || i > 0 && len(w.st) > 0 && w.restarts(i) {
 			n++
 		}
 		x.breaks = append(x.breaks, n)
@@ -170,8 +170,8 @@ func (f *histogramFunction) run(ctx context.Context, r *reading, out *series, m 
 	for _, reason := range x.tooLong {
 		m.ev.note(annotations.New().Add(deltas.Warning(w.metric, reason)))
 	}
-	if f.overlaps && w.usesResets() {
-		m.ev.note(w.overlapWarnings(f.pos))
+	if f.overlaps && len(w.st) > 0 {
+		m.ev.note(w.overlapWarnings(f.pos, w.histogramKind))
 	}
 	return m.flush(ctx)
 }

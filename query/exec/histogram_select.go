@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // useHistograms specifies how the selector processes native histograms. f is nil if its kernel does.
@@ -33,9 +32,13 @@ func (s *selector) readHistograms(ctx context.Context, r *reading, out *series) 
 	startsStale := r.hists.Layout[0] == model.StaleLayout
 	w.useHistograms(&r.hists, s.stale)
 	r.locate(out, s.when, s.width)
+	if s.usesStarts {
+		w.useHistogramStarts()
+	}
+
 	hints := f != nil && f.hints
-	// With use-start-timestamps, the increase of a single sample keeps its hint.
-	if (hints || f != nil && w.usesResets() && w.startsWithSingleSample()) && !startsStale {
+	// The increase of a single sample keeps its hint.
+	if (hints || f != nil && len(w.st) > 0 && w.startsWithSingleSample()) && !startsStale {
 		if err := s.resolveFirstHint(ctx, r); err != nil {
 			return err
 		}
@@ -88,11 +91,6 @@ func (w *windows) useHistograms(c *model.HistogramColumns, keepStale bool) {
 		c.Layout = dropStale(c.Layout, c)
 	}
 	w.st = nil
-	if w.starts == model.AllStarts {
-		w.st = temporality.AppendStarts(c.ST[:0], c.ST)
-	} else if w.starts != model.NoStarts && slices.Contains(c.Hint, histogram.GaugeType) {
-		w.st = c.ST
-	}
 	w.hists = c
 	w.t = c.T
 	w.v = c.Count

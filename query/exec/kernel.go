@@ -22,12 +22,11 @@ type windows struct {
 	src    *series
 	from   int // which step of the query the first window is that of
 
-	// st is empty, or has the start timestamp of each sample. starts specifies how they are used:
-	// model.AllStarts for use-start-timestamps, and otherwise to recognize deltas.
+	// st is empty, or has the stored start timestamp of each sample.
 	st        []int64
-	starts    model.Starts
-	metric    string             // set if starts is
-	declared  deltas.Declaration // of the metric, unless starts is model.AllStarts
+	metric    string             // set if the function uses start timestamps
+	declared  deltas.Declaration // of the metric, if the function recognizes deltas
+	hasGauges bool               // st is that of native histograms, of which some may be deltas
 	ambiguous bool               // set by a kernel if a window has a warning about deltas
 
 	located []int64 // the times for which lo and hi were found
@@ -170,7 +169,7 @@ func (w *windows) steps(from, to int) *windows {
 	lo, hi := w.lo[from], w.hi[to-1] // both only go forward
 	part := &windows{t: w.t[lo:hi], v: w.v[lo:hi], width: w.width, src: w.src, from: w.from + from, hists: w.hists, skipped: w.skipped + int(lo), computed: w.computed}
 	part.when = w.when.part(from, to)
-	part.starts = w.starts
+	part.hasGauges = w.hasGauges
 	part.metric = w.metric
 	part.declared = w.declared
 	if len(w.st) > 0 {

@@ -40,7 +40,6 @@ func (s *selector) checkRetained(ctx context.Context) error {
 		if readWindows(list[i], &r.cols, &r.windows) != nil {
 			return 0 // the evaluation reports the error
 		}
-		r.useStarts()
 		s.useFloats(r)
 		w := &r.win
 		w.locate(s.when, s.width)

@@ -66,7 +66,8 @@ type selector struct {
 	kernel func() kernel
 	metric string     // of all series; "": there may be several
 	need   model.Need // of the kernel
-	starts model.Starts
+	// usesStarts is set if the kernel needs start timestamps.
+	usesStarts bool
 	// function is the one that reads the samples, and recorder notes those that are estimates.
 	function string
 	recorder *downsampled.Recorder
@@ -380,37 +381,28 @@ func (s *selector) read(r *reading, i int) error {
 		r.sources.histograms++
 		return s.readHistograms(c.Context, r, out)
 	}
-	r.useStarts()
 	s.useFloats(r)
 	r.locate(out, s.when, s.width)
 	return nil
 }
 
-// requestStarts specifies which start timestamps the next read must return, and how they are used.
+// requestStarts specifies which start timestamps the next read must return.
 func (s *selector) requestStarts(r *reading, out *series) {
 	w := &r.win
-	w.st = nil
-	w.starts = s.starts
 	w.declared = deltas.Undeclared
-	if s.starts != model.NoStarts {
-		w.metric = s.metric
-		if w.metric == "" {
-			w.metric = out.metric(r.metadata.Metric())
-		}
+	if !s.usesStarts {
+		return
 	}
-	if s.starts == model.ChangingStarts {
-		w.declared = r.metadata.Declared(s.ev.q.Reader, w.metric)
-		if w.declared.MayHaveDeltas() {
-			w.starts = model.ExpectedStarts
-		}
-	}
-	r.windows.Starts = w.starts
-}
 
-// useStarts makes the start timestamps of the floats in r.cols those of r.win, if they were requested.
-func (r *reading) useStarts() {
-	if c := &r.cols; r.win.starts != model.NoStarts && len(c.ST) == len(c.T) {
-		r.win.st = c.ST
+	w.metric = s.metric
+	if w.metric == "" {
+		w.metric = out.metric(r.metadata.Metric())
+	}
+
+	w.declared = r.metadata.Declared(s.ev.q.Reader, w.metric)
+	r.windows.Starts = model.CounterStarts
+	if w.declared.MayHaveDeltas() {
+		r.windows.Starts = model.AllStarts
 	}
 }
 
@@ -424,9 +416,20 @@ func readWindows(s model.Series, dst *model.Columns, w *model.Windows) error {
 // useFloats makes the floats in r.cols the samples of r.win.
 func (s *selector) useFloats(r *reading) {
 	c, w := &r.cols, &r.win
-	if w.t, w.v, w.n = c.T, c.V, c.N; !s.stale && !c.NoStaleMarkers {
+	if !s.usesStarts || len(c.ST) != len(c.T) {
+		c.ST = c.ST[:0]
+	}
+	w.t = c.T
+	w.v = c.V
+	w.n = c.N
+	w.st = c.ST
+
+	if !s.stale && !c.NoStaleMarkers {
 		w.dropStale()
-		c.T, c.V, c.N = w.t, w.v, w.n
+		c.T = w.t
+		c.V = w.v
+		c.N = w.n
+		c.ST = w.st
 	}
 	w.addUp()
 }
@@ -461,6 +464,7 @@ func (s *selector) drain(ctx context.Context, r *reading) error {
 		n, _ := slices.BinarySearch(c.T, s.when.at(to)-s.width+1)
 		c.Drained += w.count(0, int32(n))
 		c.T, c.V, c.N = slices.Delete(c.T, 0, n), slices.Delete(c.V, 0, n), slices.Delete(c.N, 0, min(n, len(c.N)))
+		c.ST = slices.Delete(c.ST, 0, min(n, len(c.ST)))
 		w.from = to
 	}
 	r.drainAt = max(batchSamples, 2*len(c.T))

@@ -1,6 +1,7 @@
 package exec_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -51,6 +52,21 @@ func recordedStarts(pattern startPattern, kind temporality.Kind, changes float64
 		return temporality.Record(next, t, pattern(r, temporality.Start(prevStart), prevT, t))
 	}
 }
+
+// asCumulative records a pattern as cumulative. It avoids overlaps after a sample without a start timestamp, about which only
+// Prometheus warns.
+func asCumulative(pattern startPattern) startPattern {
+	return func(r *rand.Rand, prevStart, prevT, t int64) int64 {
+		start := pattern(r, temporality.Start(prevStart), prevT, t)
+		if prevStart == 0 && start < prevT {
+			return 0
+		}
+		return temporality.Record(temporality.Cumulative, t, max(start, 0))
+	}
+}
+
+// constantStart is the start timestamp of a counter that starts just before its first sample, and never restarts.
+func constantStart(_ *rand.Rand, prevStart, _, t int64) int64 { return cmp.Or(prevStart, t-1) }
 
 // setGauge makes a sample a gauge histogram, as a delta is, or a counter histogram.
 func setGauge(s *model.HistogramSample, gauge bool) {
@@ -125,15 +141,16 @@ func (x *expressionist) counterFunction(metrics ...string) string {
 	return fmt.Sprintf(x.pick("%s", "%s", "sum(%s)", "max_over_time(%s[10m:1m])"), call)
 }
 
-// TestStartTimestampsAgainstPrometheus compares use-start-timestamps with the Prometheus engine, bit for bit.
+// TestStartTimestampsAgainstPrometheus compares the default results with those of use-start-timestamps, bit for bit.
 //
 //tier:long
 func TestStartTimestampsAgainstPrometheus(t *testing.T) {
 	by, all := evaluations{}, 0
 	for seed := range uint64(6) {
 		r := rand.New(rand.NewPCG(seed, 7))
-		db := storeWithStarts(t, r, contiguousStarts, gappedStarts, cumulativeStarts, arbitraryStarts, recordedStarts(gappedStarts, temporality.Delta, 0.1))
-		e, err := query.New(db, &query.Options{StartTimestamps: true, ExperimentalFunctions: true, PerStepStats: true})
+		db := storeWithStarts(t, r, asCumulative(contiguousStarts), asCumulative(gappedStarts), asCumulative(cumulativeStarts),
+			asCumulative(arbitraryStarts), asCumulative(constantStart), asCumulative(constantStart))
+		e, err := query.New(db, &query.Options{ExperimentalFunctions: true, PerStepStats: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,17 +168,17 @@ func TestStartTimestampsAgainstPrometheus(t *testing.T) {
 	}
 }
 
-// TestCumulativeSeriesIgnoreStartTimestamps checks that the default results of counters that restart
-// are those of Prometheus, although they have start timestamps.
+// TestIgnoringStartTimestamps compares the results for a request to ignore start timestamps with those of a default Prometheus.
 //
 //tier:long
-func TestCumulativeSeriesIgnoreStartTimestamps(t *testing.T) {
+func TestIgnoringStartTimestamps(t *testing.T) {
 	for seed := range uint64(3) {
 		r := rand.New(rand.NewPCG(seed, 8))
-		c := newComparison(t, storeWithStarts(t, r, cumulativeStarts, cumulativeStarts, recordedStarts(contiguousStarts, temporality.Cumulative, 0)), evaluations{})
+		c := newComparison(t, storeWithStarts(t, r, cumulativeStarts, arbitraryStarts, recordedStarts(contiguousStarts, temporality.Delta, 0)), evaluations{})
+		c.ignoreStarts = true
 		c.repetitions = 3
 		for range 100 {
-			c.compare(fmt.Sprint("seed ", seed), (&expressionist{r: r}).counterFunction("floats_total", "counters"), randomTimes(r))
+			c.compare(fmt.Sprint("seed ", seed), (&expressionist{r: r}).counterFunction("floats_total", "declared_total", "counters", "gauges"), randomTimes(r))
 		}
 	}
 }

@@ -102,6 +102,7 @@ func (q *subquery) next(ctx context.Context) (_ []series, err error) {
 func (q *subquery) read(ctx context.Context, r *reading, s *series) error {
 	w, c := &r.win, &r.cols
 	w.src = s
+	w.st = nil
 	w.hists = nil
 	w.computed = false
 

@@ -20,10 +20,10 @@ type WindowFunction struct {
 	// KeepsName says that the result has the metric's name.
 	KeepsName bool
 
-	name    string
-	compute kernel
-	w       windows
-	out     [1]float64
+	usesStarts bool
+	compute    kernel
+	w          windows
+	out        [1]float64
 
 	histograms *histogramFunction
 	scratch    histogramScratch
@@ -37,22 +37,19 @@ func NewWindowFunction(name string, width time.Duration) *WindowFunction {
 		return nil
 	}
 	function := functions.Of(name)
-	return &WindowFunction{KeepsName: function.Has(functions.KeepsName), name: name,
+	return &WindowFunction{KeepsName: function.Has(functions.KeepsName), usesStarts: function.Has(functions.Counter),
 		compute:    withStarts(name, width, rangeFunctions[name](width)(), posrange.PositionRange{}, nil),
 		histograms: newHistogramFunction(name, width, posrange.PositionRange{}, usage{}), timesOnly: function.Has(functions.IgnoresValues),
 		w: windows{lo: []int32{0}, hi: []int32{0}, width: width.Milliseconds()}}
 }
 
-// UsesStarts reports whether start timestamps can affect the result. useStarts is the use-start-timestamps feature.
-func (f *WindowFunction) UsesStarts(useStarts bool) bool {
-	return startsFor(f.name, useStarts) != model.NoStarts
-}
+// UsesStarts reports whether start timestamps can affect the result.
+func (f *WindowFunction) UsesStarts() bool { return f.usesStarts }
 
-// SetStarts specifies how the following calls use start timestamps, if UsesStarts is true. st has those
-// of the next call of Of, or is empty. declared is the declaration of the metric.
-func (f *WindowFunction) SetStarts(st []int64, useStarts bool, declared deltas.Declaration) {
+// SetStarts sets the start timestamps for the next call of Of, if UsesStarts is true. st may be empty. declared is the
+// declaration of the metric.
+func (f *WindowFunction) SetStarts(st []int64, declared deltas.Declaration) {
 	f.w.st = st
-	f.w.starts = startsFor(f.name, useStarts)
 	f.w.declared = declared
 	f.w.ambiguous = false
 }
@@ -86,6 +83,9 @@ func (f *WindowFunction) OfHistograms(c *model.HistogramColumns, end int64) (v f
 	w.hi[0] = int32(len(c.T))
 	w.when = when{first: end, n: 1}
 	w.useHistograms(c, false)
+	if f.usesStarts {
+		w.useHistogramStarts()
+	}
 	f.scratch.begin(w)
 	h, err = f.histograms.kernel(&f.scratch, w, 0)
 	if len(f.scratch.tooLong) > 0 { // The query engine adds the warning.

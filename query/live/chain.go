@@ -25,8 +25,7 @@ type chain struct {
 	aggs     []agg
 	fields   model.HistogramFields // that the Prometheus engine would read
 
-	usesStarts      bool // fn depends on start timestamps
-	startsAreResets bool // the use-start-timestamps feature is enabled
+	usesStarts bool // fn depends on start timestamps
 }
 
 // agg is one aggregation or function of native histograms, the innermost first.

@@ -45,7 +45,7 @@ type incremental struct {
 	engineSteps int
 	needsEngine bool // the query engine must be asked for a step
 	incomplete  bool // the feed has not brought everything: the storage must be read
-	hasStarts   bool // a window has held start timestamps
+	hasStarts   bool // a window has held a start timestamp per sample
 	paired      bool // a series is one of a pair: the engine reads it otherwise
 }
 
@@ -150,9 +150,9 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 			start := int64(0)
 			if s.chain.usesStarts {
 				start = x.ST
-				s.hasStarts = s.hasStarts || start != 0
 			}
 			s.total += w.put(x.T, start, x.V)
+			s.hasStarts = s.hasStarts || len(w.starts) > 0
 		}
 	}
 	if s.batch.Cut > oldest {
@@ -385,7 +385,7 @@ func (s *incremental) sample(w *window, t int64) (float64, *histogram.FloatHisto
 		if len(starts) > 0 {
 			declared = s.metadata.Declared(s.e.hub.reader, w.labels.Get(commonmodel.MetricNameLabel))
 		}
-		fn.SetStarts(starts, s.chain.startsAreResets, declared)
+		fn.SetStarts(starts, declared)
 	}
 	switch {
 	case len(hists) > 0 && len(ts) > 0:

@@ -51,8 +51,7 @@ func (h *Hub) plan(req *Request) (*plan, error) {
 	}
 	p.reaches, p.bytes = reachOf(resolved, o.LookbackDelta), 2*query.ParsedBytes(p.text)
 	if c := chainOf(expr, o.LookbackDelta.Milliseconds()); c != nil && !o.DelayedNameRemoval {
-		c.usesStarts = c.fn != nil && c.fn.UsesStarts(o.StartTimestamps)
-		c.startsAreResets = o.StartTimestamps
+		c.usesStarts = c.fn != nil && c.fn.UsesStarts()
 		p.chain = c
 	}
 	return p, nil

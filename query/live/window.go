@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // window is one series of an incremental evaluation: its samples as far back as a step
@@ -15,7 +16,8 @@ type window struct {
 	labels   labels.Labels
 	ts       []int64
 	vs       []float64
-	starts   []int64           // parallel to ts; empty until a sample has a start timestamp
+	starts   []int64           // parallel to ts; empty while all floats have the same start timestamp
+	start    int64             // of all floats except stale markers, if starts is empty
 	stale    int               // how many of vs are stale markers, at least
 	hist     []histogramSample // at other timestamps than ts; stale markers are in vs
 	histSize int               // of hist, in samples
@@ -33,13 +35,19 @@ func (w *window) put(t, start int64, v float64) int {
 			w.deleteHistograms(i, i+1)
 		}
 	}
+
 	if value.IsStaleNaN(v) {
 		w.stale++
+		start = w.start
 	}
-	hasStarts := start != 0 || len(w.starts) > 0
-	if hasStarts && len(w.starts) == 0 {
-		w.starts = make([]int64, len(w.ts))
+	if len(w.ts) == 0 {
+		w.start = start
 	}
+	if start != w.start && len(w.starts) == 0 {
+		w.starts = slices.Repeat([]int64{w.start}, len(w.ts))
+	}
+
+	hasStarts := len(w.starts) > 0
 	if n := len(w.ts); n == 0 || w.ts[n-1] < t {
 		w.ts, w.vs = append(w.ts, t), append(w.vs, v)
 		if hasStarts {
@@ -71,10 +79,20 @@ func (w *window) deleteFloats(i, j int) {
 	}
 }
 
+// compactStarts frees w.starts if all samples have the same start timestamp.
+func (w *window) compactStarts() {
+	if n := len(w.starts); n > 0 && slices.Equal(w.starts[1:], w.starts[:n-1]) {
+		w.start = w.starts[0]
+		w.starts = nil
+	}
+}
+
 // load makes the window what a selection says.
 func (w *window) load(c *model.Columns) {
 	w.ts, w.vs = append(w.ts[:0], c.T...), append(w.vs[:0], c.V...)
 	w.starts = append(w.starts[:0], c.ST...)
+	w.start = 0
+	w.compactStarts()
 	w.stale = 0
 	for _, v := range w.vs {
 		if value.IsStaleNaN(v) {
@@ -92,6 +110,7 @@ func (w *window) load(c *model.Columns) {
 func (w *window) trim(t int64) int {
 	if half := len(w.ts) / 2; half < len(w.ts) && w.ts[half] < t { // no other place is looked at before that
 		w.deleteFloats(0, upTo(w.ts, t-1))
+		w.compactStarts()
 		if len(w.ts) == 0 {
 			w.ts, w.vs, w.stale = nil, nil, 0
 			w.starts = nil
@@ -129,12 +148,31 @@ type scratch struct {
 	vs         []float64
 }
 
-// floats returns the samples in (from, to] that are not stale markers. starts may be empty.
+// floats returns the samples in (from, to] that are not stale markers. starts is empty if they cannot affect a result.
 func (w *window) floats(from, to int64, s *scratch) (ts, starts []int64, vs []float64) {
 	i, j := w.between(from, to)
-	if w.stale == 0 || !slices.ContainsFunc(w.vs[i:j], value.IsStaleNaN) {
-		return w.ts[i:j], w.starts[min(i, len(w.starts)):min(j, len(w.starts))], w.vs[i:j]
+	if w.stale > 0 && slices.ContainsFunc(w.vs[i:j], value.IsStaleNaN) {
+		ts, starts, vs = w.withoutStale(i, j, s)
+	} else {
+		ts = w.ts[i:j]
+		vs = w.vs[i:j]
+		starts = w.starts[min(i, len(w.starts)):min(j, len(w.starts))]
 	}
+
+	startedBefore := temporality.Of(w.start) == temporality.Cumulative && temporality.Start(w.start) <= from
+	if len(w.starts) > 0 || w.start == 0 || startedBefore {
+		return ts, starts, vs
+	}
+
+	s.starts = s.starts[:0]
+	for range ts {
+		s.starts = append(s.starts, w.start)
+	}
+	return ts, s.starts, vs
+}
+
+// withoutStale copies the floats from index i to before j that are not stale markers.
+func (w *window) withoutStale(i, j int, s *scratch) (ts, starts []int64, vs []float64) {
 	s.ts, s.vs = s.ts[:0], s.vs[:0]
 	s.starts = s.starts[:0]
 	for ; i < j; i++ {

@@ -23,11 +23,11 @@ const (
 	extendedVersion  = 5 // adds sparse groups, topk, bottomk and joins
 	// scopedVersion is followed by Request.Scope and a request of an earlier version.
 	scopedVersion = 6
-	// deltasVersion sets Request.Deltas, and is followed by a request of an earlier version.
-	deltasVersion = 7
 	// numberedVersion is followed by the fields of Request.Numbered, or the new entries of a dictionary, and then by a
 	// message of an earlier version.
 	numberedVersion = 8
+	// startsVersion is followed by Request.Starts and a request up to version 6. Version 7 is no longer used.
+	startsVersion = 9
 )
 
 func versionOf(traced, objects, histograms, extended bool) byte {

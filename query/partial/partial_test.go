@@ -13,7 +13,7 @@ import (
 
 func sampleRequest(op Op) *Request {
 	return &Request{Op: op, Grouping: []string{"a", "b"}, Text: "    rate(m[5m])", Start: time.Unix(-3, 0), End: time.Unix(57, 5),
-		Step: 15 * time.Second, Lookback: 5 * time.Minute, StartTimestamps: true, Metric: "m", ReplicaLabel: "replica", MaxSeries: 7}
+		Step: 15 * time.Second, Lookback: 5 * time.Minute, Metric: "m", ReplicaLabel: "replica", MaxSeries: 7}
 }
 
 // fold puts the values of series, one for each step, NaN with bits of a stale marker: none.
@@ -43,11 +43,21 @@ func TestScopedRequestHasANewVersion(t *testing.T) {
 	}
 }
 
-func TestDeltaRequestHasANewVersion(t *testing.T) {
-	want := &Request{Op: Sum, Text: "rate(m[5m])", Start: time.Unix(1, 0), End: time.Unix(1, 0), Lookback: 1, Scope: `{a="b"}`, Deltas: true}
-	b := want.Append(nil)
-	if got, err := ParseRequest(b); b[0] != 7 || err != nil || !got.Deltas || got.Scope != want.Scope {
-		t.Errorf("version %d was decoded as %+v (%v)", b[0], got, err)
+func TestRequestWithStartsHasANewVersion(t *testing.T) {
+	for _, starts := range []Starts{UseStarts, IgnoreStarts} {
+		r := sampleRequest(Sum)
+		r.Scope = `{a="b"}`
+		r.Starts = starts
+
+		b := r.Append(nil)
+		if got, err := ParseRequest(b); b[0] != 9 || err != nil || !reflect.DeepEqual(got, r) {
+			t.Errorf("version %d was decoded as %+v (%v)", b[0], got, err)
+		}
+
+		b[1] = byte(IgnoreStarts + 1)
+		if _, err := ParseRequest(b); err == nil {
+			t.Error("an unknown use of start timestamps was accepted")
+		}
 	}
 }
 

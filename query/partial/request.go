@@ -58,6 +58,17 @@ func (o Op) String() string {
 // maxSteps is the most steps of a request; the HTTP API allows 11,000.
 const maxSteps = 1 << 20
 
+// Starts specifies how counter functions use start timestamps. Version 0.8.0 would compute them differently, and rejects a
+// request with any value but DefaultStarts.
+type Starts uint8
+
+// The values are part of the format.
+const (
+	DefaultStarts Starts = iota // as UseStarts; the request has no counter function, or is from version 0.8.0
+	UseStarts
+	IgnoreStarts
+)
+
 // Request asks for an aggregation over an expression that can be worked out for each
 // series by itself.
 type Request struct {
@@ -72,11 +83,9 @@ type Request struct {
 	Start, End time.Time
 	Step       time.Duration
 	// Once: only the first step counts, the others are like it.
-	Once            bool
-	Lookback        time.Duration
-	StartTimestamps bool // rate() and kin use start timestamps
-	// Deltas only makes releases that would read deltas as cumulative reject the request. The query engine does not set it.
-	Deltas bool
+	Once     bool
+	Lookback time.Duration
+	Starts   Starts
 	// Metric is the name of all series if the expression drops names; it then must not
 	// meet series that would become one.
 	Metric string
@@ -177,14 +186,14 @@ func (r *Request) Append(dst []byte) []byte {
 			dst = putUvarint(binary.LittleEndian.AppendUint64(dst, id.Epoch), uint64(id.Len))
 		}
 	}
-	if r.Deltas {
-		dst = append(dst, deltasVersion)
+	if r.Starts != DefaultStarts {
+		dst = append(dst, startsVersion, byte(r.Starts))
 	}
 	if r.Scope != "" {
 		dst = putString(append(dst, scopedVersion), r.Scope)
 	}
 	dst = append(dst, versionOf(r.Trace, r.Objects, r.Histograms, r.Extended), byte(r.Op))
-	dst = putBools(dst, r.Without, r.Once, r.StartTimestamps)
+	dst = putBools(dst, r.Without, r.Once, r.Starts != IgnoreStarts)
 	if r.Histograms || r.Extended {
 		dst = putBools(dst, r.Trace, r.SkipBuckets, r.Objects)
 	}
@@ -230,9 +239,17 @@ func ParseRequest(b []byte) (*Request, error) {
 	return r, nil
 }
 
-// parseRequest decodes a request up to version 7, and accepts the operations up to lastOp.
+// parseRequest decodes a request that is not numbered, and accepts the operations up to lastOp.
 func parseRequest(b []byte, lastOp Op) (*Request, error) {
-	b, deltas := bytes.CutPrefix(b, []byte{deltasVersion})
+	starts := DefaultStarts
+	if len(b) > 1 && b[0] == startsVersion {
+		starts = Starts(b[1])
+		if starts != UseStarts && starts != IgnoreStarts {
+			return nil, ErrMalformed
+		}
+		b = b[2:]
+	}
+
 	d, scope := &decoder{Reader: varint.Reader{B: b}}, ""
 	if len(b) > 0 && b[0] == scopedVersion {
 		d.Byte()
@@ -244,8 +261,8 @@ func parseRequest(b []byte, lastOp Op) (*Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Request{Op: Op(d.Byte()), Scope: scope, Deltas: deltas, Trace: v >= tracedVersion, Objects: v >= objectsVersion, Histograms: v >= histogramVersion}
-	r.Without, r.Once, r.StartTimestamps = d.bools()
+	r := &Request{Op: Op(d.Byte()), Scope: scope, Starts: starts, Trace: v >= tracedVersion, Objects: v >= objectsVersion, Histograms: v >= histogramVersion}
+	r.Without, r.Once, _ = d.bools()
 	if r.Histograms {
 		r.Trace, r.SkipBuckets, r.Objects = d.bools()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // errUnsupported: upstream's suites need neither chunks nor the old appender.
@@ -25,6 +26,8 @@ type ReadWriter interface {
 type Storage struct {
 	storage.Queryable
 	W ReadWriter
+	// Cumulative records that samples with a start timestamp are not deltas, so that their rates are those of Prometheus.
+	Cumulative bool
 	// OnClose, if set, is what Close does.
 	OnClose func() error
 }
@@ -50,7 +53,7 @@ func (*Storage) Appender(context.Context) storage.Appender { return nil }
 
 // AppenderV2 implements storage.AppendableV2.
 func (s *Storage) AppenderV2(ctx context.Context) storage.AppenderV2 {
-	return &appender{ctx: ctx, w: s.W}
+	return &appender{ctx: ctx, w: s.W, cumulative: s.Cumulative}
 }
 
 // appender gathers one transaction in a batch.
@@ -58,10 +61,16 @@ type appender struct {
 	ctx context.Context
 	w   ReadWriter
 	b   model.Batch
+
+	cumulative bool // see Storage.Cumulative
 }
 
 // Append implements storage.AppenderV2.
 func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, st, t int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram, o storage.AppendV2Options) (storage.SeriesRef, error) {
+	if a.cumulative {
+		st = temporality.Record(temporality.Cumulative, t, st)
+	}
+
 	b := &a.b
 	bs := model.BatchSeries{Key: model.AppendKey(nil, ls), From: len(b.T), HFrom: len(b.Hist), EFrom: len(b.Exemplars)}
 	if h == nil && fh == nil {

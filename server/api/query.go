@@ -122,7 +122,7 @@ func queryOptions(f *form, limit int) (query.QueryOptions, error) {
 		if err != nil {
 			return o, badData(fmt.Errorf("error parsing %s header: %w", header, err))
 		}
-		o.StartTimestamps = &use
+		o.IgnoreStartTimestamps = !use
 	}
 	return o, checkQueryFormat(f, &o)
 }

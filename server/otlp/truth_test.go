@@ -272,11 +272,6 @@ func TestResultsDependOnlyOnTheirSeries(t *testing.T) {
 	require.NoError(t, copied.db.Flush(t.Context()))
 	for name, points := range senders {
 		alone := newTruthStore(t)
-		if points[0].cumulative { // Without start timestamps, they are read as Prometheus reads them.
-			for i := range points {
-				points[i].start = noStart
-			}
-		}
 		alone.send(name, points, truthMinutes)
 		for _, width := range []int{75, 150, 1800} {
 			expr := fmt.Sprintf(`increase({__name__=~"x_tota.",sender=%q}[%ds])`, name, width)

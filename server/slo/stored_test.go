@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // openCatalog replaces the fixture's API with one that stores SLOs.
@@ -113,11 +114,12 @@ func TestSwappedSelectorsAreReported(t *testing.T) {
 	require.Empty(t, status[1].Warnings)
 }
 
-// TestStatusWarnsAboutDeltas uses samples without metadata that restart every time, so they may be deltas.
+// TestStatusWarnsAboutDeltas uses samples without a temporality, whose type an earlier release has stored as unknown.
 func TestStatusWarnsAboutDeltas(t *testing.T) {
 	f := newFixture(t)
-	b := &model.Batch{Series: []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", "requests_total")), To: 3}}}
-	for _, age := range []time.Duration{12 * time.Hour, 11 * time.Hour, 10 * time.Hour} {
+	b := &model.Batch{Series: []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", "requests_total")), To: 2}}}
+	b.Metadata = []model.Metadata{{Metric: "requests_total", Type: temporality.UnknownType}}
+	for _, age := range []time.Duration{12 * time.Hour, 11 * time.Hour} {
 		b.T = append(b.T, noon.Add(-age).UnixMilli())
 		b.ST = append(b.ST, noon.Add(-age-time.Minute).UnixMilli())
 		b.V = append(b.V, 5)

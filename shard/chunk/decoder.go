@@ -17,6 +17,9 @@ type Decoder struct {
 	Decoded int64
 	// Shared, if set, avoids decoding the same timestamps again. Base must then not change.
 	Shared *SharedTimes
+	// OmitStart, unless it is 0, is a start timestamp that the caller does not need. A chunk in which all samples have it
+	// is decoded as if it had no start timestamps.
+	OmitStart int64
 
 	head    intHead
 	u, tmp  []uint64
@@ -112,6 +115,15 @@ func (d *Decoder) Timestamps(b []byte, ts []int64) ([]int64, error) {
 	return out, nil
 }
 
+// Starts appends the timestamps and the start timestamps of chunk b, of any kind, as Floats does.
+func (d *Decoder) Starts(b []byte, ts, st []int64) ([]int64, []int64, error) {
+	ts2, st2, _, err := d.times(b, ts, st)
+	if err != nil {
+		return ts, st, err
+	}
+	return ts2, st2, nil
+}
+
 // Count returns the number of samples in chunk b, of any kind, or 0 if its header is corrupt.
 func Count(b []byte) int {
 	n, _, _ := readUvarint(b)
@@ -171,6 +183,12 @@ func (d *Decoder) times(b []byte, ts, st []int64) (ts2, st2 []int64, rest []byte
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
+	if starts && d.OmitStart != 0 {
+		var omitted bool
+		b, omitted = cutConstant(b, d.OmitStart)
+		starts = !omitted
+	}
 	if !starts {
 		if len(st) > 0 {
 			st = padStarts(st, len(ts2))
@@ -184,6 +202,20 @@ func (d *Decoder) times(b []byte, ts, st []int64) (ts2, st2 []int64, rest []byte
 	st = padStarts(st, len(ts2))
 	rest, err = d.ints(b[0], b[1:], st[len(ts):], 0)
 	return ts2, st, rest, err
+}
+
+// cutConstant removes the column at the start of b if all of its values are x.
+func cutConstant(b []byte, x int64) (rest []byte, found bool) {
+	if len(b) == 0 || b[0] != idLinear {
+		return b, false
+	}
+
+	first, at := varint.UvarintAt(b, 1)
+	isConstant := at < len(b) && b[at] == 0
+	if !isConstant || unzigzag(first) != x {
+		return b, false
+	}
+	return b[at+1:], true
 }
 
 // padStarts lengthens st to n with zeros.

@@ -66,7 +66,8 @@ const StaleLayout = -1
 // the histograms that are not listed:
 //
 //	NeedEnds      the first and last histogram of each window
-//	NeedCounter   the same, each histogram whose Hint is not NotCounterReset, and the one before it
+//	NeedCounter   the same, each histogram whose Hint is not NotCounterReset or whose requested start
+//	              timestamp changes, and the one before it
 //	NeedLast      the last sample of each window
 //	NeedLastTwo   the last two histograms of each window
 //

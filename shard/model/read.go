@@ -163,7 +163,7 @@ type Columns struct {
 	Context context.Context
 	// Drain, if set, lets the caller process a long series in batches. ReadWindows may call it whenever
 	// the columns are complete up to their last timestamp. It may remove entries from the front of T,
-	// V and N, and must then add the number of samples that they represent to Drained.
+	// V, ST and N, and must then add the number of samples that they represent to Drained.
 	Drain   func() error
 	Drained int64
 

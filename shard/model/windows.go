@@ -12,16 +12,20 @@ type Windows struct {
 	Counted bool
 }
 
-// Starts specifies for which series ReadWindows must return start timestamps. It then returns all floats
-// in the windows. Native histograms have their start timestamps with any value but NoStarts.
+// Starts specifies which start timestamps ReadWindows must return. Unless it is NoStarts, each entry has the start
+// timestamp of the samples that it represents, NeedCounter includes both sides of every change of the start timestamp,
+// and no delta is omitted. The start timestamp of a stale marker is unspecified.
 type Starts uint8
 
-// With ChangingStarts and ExpectedStarts, a reader may check only some of the chunks that it does not decode.
+// The values are sent to other nodes. Version 0.8.0 also sends 1, which is read as CounterStarts.
 const (
-	NoStarts       Starts = iota
-	ChangingStarts        // series with deltas, or in which consecutive samples change the start timestamp
-	ExpectedStarts        // series that have start timestamps, because the metric is expected to have deltas
-	AllStarts             // series that have start timestamps; no native histogram in a window is omitted either
+	NoStarts Starts = 0
+	// AllStarts checks the start timestamps of every chunk.
+	AllStarts Starts = 2
+	// CounterStarts may omit the start timestamp of a counter that has started before the first window. It also
+	// assumes that a start timestamp does not return once it has changed, and so checks only a few of the chunks
+	// that it does not decode.
+	CounterStarts Starts = 3
 )
 
 // Need specifies what a query requires of the float samples in each window. [HistogramColumns]

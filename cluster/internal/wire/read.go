@@ -166,7 +166,7 @@ func (d *Decoder) Windows() (model.Windows, model.Fill) {
 	need &= 1<<startsShift - 1
 	w.Need = model.Need(need)
 	w.Starts = model.Starts(starts)
-	if starts > uint64(model.AllStarts) || need == 0 && w != (model.Windows{}) || need > uint64(model.NeedAll) || fill > uint64(model.FillPoint) {
+	if starts > uint64(model.CounterStarts) || need == 0 && w != (model.Windows{}) || need > uint64(model.NeedAll) || fill > uint64(model.FillPoint) {
 		d.Bad = true
 	}
 	return w, model.Fill(fill)

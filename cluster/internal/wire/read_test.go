@@ -244,7 +244,7 @@ func TestIrregularEstimatesMarkTheSeries(t *testing.T) {
 // TestOlderNodesRejectStarts checks that a request for start timestamps has a need that is out of range
 // for older nodes, which would otherwise omit them.
 func TestOlderNodesRejectStarts(t *testing.T) {
-	w := model.Windows{Width: 1, Count: 1, Need: model.NeedCounter, Starts: model.ChangingStarts}
+	w := model.Windows{Width: 1, Count: 1, Need: model.NeedCounter, Starts: model.CounterStarts}
 	b := PutWindows(nil, w, model.FillSpread)
 	if got, _ := Decode(b).Windows(); got != w {
 		t.Errorf("decoded %+v, want %+v", got, w)

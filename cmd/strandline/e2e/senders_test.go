@@ -47,7 +47,8 @@ func TestPushgatewayClient(t *testing.T) {
 }
 
 // TestDeltasMatchPrometheus sends the same delta metrics to Strandline and to a Prometheus that stores
-// deltas and start timestamps natively. It compares them from the head and after a restart.
+// deltas and start timestamps natively. It compares them from the head and after a restart, except for the rates, which
+// Prometheus extrapolates.
 //
 //tier:peers
 func TestDeltasMatchPrometheus(t *testing.T) {
@@ -71,7 +72,7 @@ func TestDeltasMatchPrometheus(t *testing.T) {
 			"histogram_quantile(0.9, sum(sum_over_time(delta_native[1m])))",
 		}
 		for _, metric := range []string{"delta_requests_total", "delta_queue", "delta_classic_bucket", "delta_native"} {
-			for _, format := range []string{"X", "start_timestamp(X)", "sum_over_time(X[1m])", "rate(X[1m])", "increase(X[45s])", "irate(X[1m])", "resets(X[1m])"} {
+			for _, format := range []string{"X", "start_timestamp(X)", "sum_over_time(X[1m])", "resets(X[1m])"} {
 				exprs = append(exprs, strings.ReplaceAll(format, "X", metric))
 			}
 		}

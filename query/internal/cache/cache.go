@@ -37,14 +37,14 @@ type Cache struct {
 
 // rangeKey is what the result at a step depends on in addition to the samples.
 type rangeKey struct {
-	text            string // as written, because annotations refer to positions in it
-	scope           string
-	grid            grid
-	lookback        int64 // milliseconds
-	subqueryStep    time.Duration
-	startTimestamps bool
-	deltas          string // see declaredDeltas
-	slot            int    // distinguishes disjoint time ranges, such as today's and yesterday's
+	text         string // as written, because annotations refer to positions in it
+	scope        string
+	grid         grid
+	lookback     int64 // milliseconds
+	subqueryStep time.Duration
+	ignoreStarts bool
+	deltas       string // see declaredDeltas
+	slot         int    // distinguishes disjoint time ranges, such as today's and yesterday's
 }
 
 // maxSlots is the maximum number of disjoint time ranges that are kept for one query.

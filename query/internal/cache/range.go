@@ -91,7 +91,7 @@ func (r *rangeQuery) setKey() {
 	stmt, settings := r.plan.Stmt, &r.plan.Settings
 	first, step := stmt.Start.UnixMilli(), stmt.Interval.Milliseconds()
 	r.key = rangeKey{text: stmt.Text, scope: settings.Scope, grid: grid{step, floorMod(first, step)}, lookback: stmt.LookbackDelta.Milliseconds(),
-		subqueryStep: stmt.SubqueryStep, startTimestamps: settings.StartTimestamps, deltas: declaredDeltas(r.reader, r.plan.Caching.CounterMetrics)}
+		subqueryStep: stmt.SubqueryStep, ignoreStarts: settings.IgnoreStarts, deltas: declaredDeltas(r.reader, r.plan.Caching.CounterMetrics)}
 	r.requested = steps{first, r.key.grid.floor(stmt.End.UnixMilli())}
 	r.key.slot = r.cache.slotFor(r.key, r.requested)
 }

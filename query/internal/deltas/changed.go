@@ -9,8 +9,8 @@ type Terms struct {
 	factor  float64
 }
 
-// Reset finds the terms for a window with at least two samples. isReset reports whether a counter was reset between
-// two samples that are not deltas.
+// Reset finds the terms for a window with at least two samples. isReset reports whether the values of two samples that
+// are not deltas show a counter reset.
 func (s *Terms) Reset(w Window, function string, isDelta func(i int) bool, isReset func(previous, next int) bool) {
 	last := len(w.T) - 1
 	s.weights = append(s.weights[:0], make([]float64, len(w.T))...)
@@ -21,11 +21,12 @@ func (s *Terms) Reset(w Window, function string, isDelta func(i int) bool, isRes
 	}
 	s.addIncreases(w, 0, isDelta, isReset)
 	s.factor = 1
-	startsInside := isDelta(0) && w.start(0) > w.End-w.Width
+	hasStart := isDelta(0) || w.ST[0] != 0 && w.start(0) < w.T[0]
+	startsInside := hasStart && w.start(0) > w.End-w.Width
 	if !startsInside && w.reachesBothEdges() { // The increase after the first sample is extrapolated.
 		s.factor = float64(w.Width) / float64(w.T[last]-w.T[0])
-	} else if isDelta(0) {
-		s.weights[0] = 1
+	} else if isDelta(0) || startsInside {
+		s.weights[0]++
 	}
 	if function == "rate" {
 		s.factor *= 1000 / float64(w.Width)
@@ -44,7 +45,8 @@ func (s *Terms) addIncreases(w Window, from int, isDelta func(i int) bool, isRes
 			continue
 		}
 		startsAfterDelta := isDelta(i-1) && w.ST[i] != 0 && w.start(i) >= w.T[i-1]
-		if startsAfterDelta || previous >= 0 && isReset(previous, i) {
+		restarts := previous >= 0 && IsReset(w.start(previous), w.T[previous], w.start(i), w.T[i])
+		if startsAfterDelta || restarts || previous >= 0 && isReset(previous, i) {
 			s.weights[i]++
 		} else if previous >= 0 {
 			s.weights[i]++

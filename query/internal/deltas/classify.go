@@ -10,13 +10,10 @@ import (
 type Kind uint8
 
 const (
-	// Cumulative samples are read as Prometheus reads them by default, without start timestamps.
+	// Cumulative samples are read as Prometheus reads them with use-start-timestamps.
 	Cumulative Kind = iota
 	// Deltas are added up.
 	Deltas
-	// Mixed windows seem to have deltas and other samples, but no record of which are which. They are read as
-	// with use-start-timestamps.
-	Mixed
 	// Ambiguous samples may be deltas, but neither their start timestamps nor the metadata prove it.
 	// They are read as cumulative, with a warning.
 	Ambiguous
@@ -28,7 +25,7 @@ const (
 type Series struct {
 	t, stored []int64
 	runs      []run
-	plain     []int64 // see Starts; empty until it is needed
+	plain     []int64 // see plainStarts; empty until it is needed
 
 	unrecorded, unspecified inference // each is valid only if the series has such a run
 	isDelta                 []bool    // see DeltasIn
@@ -49,11 +46,11 @@ func (s *Series) Reset(t, st []int64, declared Declaration) bool {
 	present := s.findRuns()
 	mayHaveDeltas := present[temporality.Delta]
 	if present[temporality.Unrecorded] {
-		s.unrecorded.reset(t, s.Starts(), declared)
+		s.unrecorded.reset(t, s.plainStarts(), declared)
 		mayHaveDeltas = mayHaveDeltas || !s.unrecorded.cumulative
 	}
 	if present[temporality.Unspecified] {
-		s.unspecified.reset(t, s.Starts(), Undeclared)
+		s.unspecified.reset(t, s.plainStarts(), Undeclared)
 		mayHaveDeltas = mayHaveDeltas || !s.unspecified.cumulative
 	}
 	return mayHaveDeltas
@@ -73,8 +70,8 @@ func (s *Series) findRuns() (present [temporality.Unspecified + 1]bool) {
 	return present
 }
 
-// Starts returns the plain start timestamps of the series. They are valid until Reset.
-func (s *Series) Starts() []int64 {
+// plainStarts returns the plain start timestamps of the series. They are valid until Reset.
+func (s *Series) plainStarts() []int64 {
 	if len(s.runs) == 1 && s.runs[0].recorded == temporality.Unrecorded {
 		return s.stored
 	}
@@ -117,7 +114,7 @@ func (s *Series) Kind(lo, hi int32) Kind {
 func (s *Series) DeltasIn(lo, hi int32) (isDelta func(i int) bool, ambiguous bool) {
 	s.isDelta = s.isDelta[:0]
 	s.eachRun(lo, hi, func(kind Kind, samples int32) {
-		ambiguous = ambiguous || kind == Ambiguous || kind == Mixed
+		ambiguous = ambiguous || kind == Ambiguous
 		for range samples {
 			s.isDelta = append(s.isDelta, kind == Deltas)
 		}
@@ -137,7 +134,7 @@ func (s *Series) eachRun(lo, hi int32, fn func(kind Kind, samples int32)) {
 		to := min(r.end, hi)
 		kind := s.kindOf(r.recorded, from, to)
 		// The few deltas before an upgrade are recognized together with those that continue them.
-		if kind == Ambiguous && s.kindOf(r.recorded, lo, hi) == Deltas && s.t[from]-s.Starts()[from] <= maxFirstInterval {
+		if kind == Ambiguous && s.kindOf(r.recorded, lo, hi) == Deltas && s.t[from]-s.plainStarts()[from] <= maxFirstInterval {
 			kind = Deltas
 		}
 		fn(kind, to-from)

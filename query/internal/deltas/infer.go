@@ -12,9 +12,11 @@ func IsReset(prevStart, prevT, start, t int64) bool {
 	return start > prevT || prevStart != 0 && prevStart < prevT
 }
 
-// Overlaps reports whether a sample has a new start timestamp that is before the previous sample.
+// Overlaps reports whether a sample has a new start timestamp that is before the previous sample. Unlike in Prometheus,
+// that requires the previous sample to have one. Otherwise, every running counter would cause a warning when its
+// sender begins to declare start timestamps.
 func Overlaps(prevStart, prevT, start int64) bool {
-	return start != 0 && start != prevStart && start < prevT
+	return prevStart != 0 && start != 0 && start != prevStart && start < prevT
 }
 
 // haveOwnStarts reports whether each sample has a valid start timestamp that differs from the previous one.
@@ -45,11 +47,10 @@ type inference struct {
 
 // evidence counts samples by their relation to the samples before them.
 type evidence struct {
-	invalid      int32 // it has no start timestamp, or one after its timestamp
-	shared       int32 // it has the start timestamp of the previous sample
-	chained      int32 // it is a reset, and starts exactly at the previous sample
-	secondReset  int32 // it and the previous sample are resets
-	chainedTwice int32 // it and the previous sample are chained
+	invalid     int32 // it has no start timestamp, or one after its timestamp
+	shared      int32 // it has the start timestamp of the previous sample
+	chained     int32 // it is a reset, and starts exactly at the previous sample
+	secondReset int32 // it and the previous sample are resets
 }
 
 // reset prepares s for at least one sample.
@@ -58,23 +59,23 @@ func (s *inference) reset(t, st []int64, declared Declaration) {
 	s.t = t
 	s.st = st
 	constant := slices.Equal(st[1:], st[:len(st)-1])
-	s.cumulative = constant && (st[0] == 0 || !declared.MayHaveDeltas())
+	s.cumulative = declared == DeclaredCumulative || constant && (st[0] == 0 || !declared.MayHaveDeltas())
 	if s.cumulative {
 		return
 	}
 	contiguous := st[0] != 0 && st[0] < t[0] && slices.Equal(st[1:], t[:len(t)-1]) && !slices.Contains(st, 0)
-	s.uniform = contiguous && declared != DeclaredCumulative || declared.onlyDeltas() && haveOwnStarts(t, st)
+	s.uniform = contiguous || declared.onlyDeltas() && haveOwnStarts(t, st)
 	if s.uniform {
 		return
 	}
 	total := s.count(t, st)
-	s.cumulative = !declared.MayHaveDeltas() && total.chained == 0 && total.secondReset == 0
+	s.cumulative = !declared.MayHaveDeltas() && total.chained == 0
 }
 
 // count fills s.totals and returns the last one.
 func (s *inference) count(t, st []int64) evidence {
 	var total evidence
-	var wasReset, wasChained bool
+	wasReset := false
 	// Releases stored deltas without a duration, which start at the same time as their successor.
 	allowsEmpty := s.declared.onlyDeltas() || s.declared == Unrecorded
 	s.totals = append(s.totals[:0], total)
@@ -85,9 +86,8 @@ func (s *inference) count(t, st []int64) evidence {
 		total.shared += one(i > 0 && start == st[i-1] && (start != t[i-1] || !allowsEmpty))
 		total.chained += one(chained)
 		total.secondReset += one(reset && wasReset)
-		total.chainedTwice += one(chained && wasChained)
 		s.totals = append(s.totals, total)
-		wasReset, wasChained = reset, chained
+		wasReset = reset
 	}
 	return total
 }
@@ -125,30 +125,20 @@ func (s *inference) kindFromTotals(lo, hi int32) Kind {
 	ownStarts := validStarts && end.shared == second.shared
 	consecutiveResets := end.secondReset > third.secondReset
 	chainedDeltas := ownStarts && end.chained > second.chained
-	chainedTwice := end.chainedTwice > third.chainedTwice
+
 	switch d := s.declared; {
-	case d == DeclaredCumulative:
-		if chainedDeltas {
-			return Ambiguous
-		}
 	case d.onlyDeltas():
 		switch {
 		case ownStarts:
 			return Deltas
-		case !validStarts && d&Unrecorded != 0:
-			return Ambiguous
-		case consecutiveResets:
-			return Mixed
-		case validStarts:
+		case !validStarts && d&Unrecorded != 0, validStarts && !consecutiveResets:
 			return Ambiguous
 		}
 	case chainedDeltas:
 		return Deltas
 	case d.MayHaveDeltas() && ownStarts && consecutiveResets && s.t[lo]-s.st[lo] <= maxFirstInterval:
 		return Deltas
-	case chainedTwice:
-		return Mixed
-	case consecutiveResets, d.MayHaveDeltas() && ownStarts:
+	case d.MayHaveDeltas() && ownStarts:
 		return Ambiguous
 	}
 	return Cumulative

@@ -119,16 +119,16 @@ func (e *Executor) runColumnar(ctx context.Context, q *Query, res *Result) (fall
 func (e *Executor) Columnar(q *Query) *exec.Query {
 	settings := &q.Plan.Settings
 	return &exec.Query{
-		Stmt:            q.statement(),
-		Reader:          q.Source.Columns(),
-		MaxSeries:       q.Source.Limits.MaxSeries,
-		MaxSamples:      int64(e.opts.MaxSamples),
-		Workers:         q.Source.Allowance.Workers,
-		SubqueryStep:    q.Plan.Stmt.SubqueryStep.Milliseconds(),
-		StepStats:       settings.StepStats,
-		StartTimestamps: settings.StartTimestamps,
-		Memory:          &e.memory,
-		Prepared:        q.Prepared,
-		Tracer:          q.Tracer,
+		Stmt:         q.statement(),
+		Reader:       q.Source.Columns(),
+		MaxSeries:    q.Source.Limits.MaxSeries,
+		MaxSamples:   int64(e.opts.MaxSamples),
+		Workers:      q.Source.Allowance.Workers,
+		SubqueryStep: q.Plan.Stmt.SubqueryStep.Milliseconds(),
+		StepStats:    settings.StepStats,
+		IgnoreStarts: settings.IgnoreStarts,
+		Memory:       &e.memory,
+		Prepared:     q.Prepared,
+		Tracer:       q.Tracer,
 	}
 }

@@ -69,7 +69,7 @@ func (e *Executor) runPrometheus(ctx context.Context, q *Query, reason string, r
 // newPrometheusQuery returns a query for a part of a plan. It modifies part.Expr, which must be a copy.
 func (e *Executor) newPrometheusQuery(ctx context.Context, p *plan.Plan, source storage.Queryable, part *exec.Part, stepStats bool) (promql.Query, error) {
 	const placeholder = "0" // the engine has no constructor for a syntax tree
-	opts := promql.NewPrometheusQueryOpts(stepStats, part.Lookback, &p.Settings.StartTimestamps)
+	opts := promql.NewPrometheusQueryOpts(stepStats, part.Lookback, new(!p.Settings.IgnoreStarts))
 	var qry promql.Query
 	var err error
 	if part.Interval == 0 {

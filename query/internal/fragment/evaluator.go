@@ -180,7 +180,7 @@ func (ev *evaluation) parse() (*syntax.Statement, error) {
 
 // newQuery returns the arguments for one engine, with a new recorder.
 func (ev *evaluation) newQuery(stmt *syntax.Statement, settings plan.Settings) *execute.Query {
-	settings.StartTimestamps = ev.Request.StartTimestamps
+	settings.IgnoreStarts = ev.Request.Starts == partial.IgnoreStarts
 	p := plan.New(stmt, settings, ev.Parser)
 	q := &execute.Query{Plan: p, Local: p.Local, Source: ev.source}
 	q.Source.Recorder = &downsampled.Recorder{}

@@ -27,7 +27,7 @@ const (
 	Sorts
 	// QueryRange is for a function whose value depends on the start, end or step of the query.
 	QueryRange
-	// Counter is for a function that depends on every counter reset in its window.
+	// Counter is for a function that depends on every counter reset in its window, and so on start timestamps.
 	Counter
 	// Deltas is for a Counter function that recognizes samples with delta temporality.
 	Deltas

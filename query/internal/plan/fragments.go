@@ -254,7 +254,7 @@ func (f *fragmentFinder) newFragment(req partial.Request, expr parser.Expr, s *P
 	req.Histograms = true
 	req.Step = f.plan.Stmt.Interval
 	req.Lookback = f.plan.Stmt.LookbackDelta
-	req.StartTimestamps = settings.StartTimestamps
+	req.Starts = startsOf(expr, settings)
 	req.Scope = settings.Scope
 	req.MaxSeries = settings.MaxSeries
 	req.SkipBuckets = s.selector.SkipHistogramBuckets
@@ -262,6 +262,24 @@ func (f *fragmentFinder) newFragment(req partial.Request, expr parser.Expr, s *P
 		req.ReplicaLabel = settings.ReplicaLabel // otherwise the series are read as they are stored
 	}
 	return &Fragment{Joins: s.Joins, request: req}, ""
+}
+
+// startsOf returns how a fragment uses start timestamps. It specifies that only if it matters, so that version 0.8.0 can
+// evaluate all other fragments.
+func startsOf(expr parser.Expr, settings *Settings) partial.Starts {
+	readsCounters := false
+	parser.Inspect(expr, func(n parser.Node, _ []parser.Node) error {
+		readsCounters = readsCounters || functions.Is(n, functions.Counter)
+		return nil
+	})
+
+	switch {
+	case !readsCounters:
+		return partial.DefaultStarts
+	case settings.IgnoreStarts:
+		return partial.IgnoreStarts
+	}
+	return partial.UseStarts
 }
 
 // excerpt returns the text of a subexpression, padded to keep its position. It returns false unless that text parses to the

@@ -20,7 +20,7 @@ type Settings struct {
 
 	ExternalStorage    bool // the data is available only as a storage.Queryable
 	StepStats          bool // statistics are collected per step
-	StartTimestamps    bool // the use-start-timestamps feature
+	IgnoreStarts       bool // counter functions ignore start timestamps, as in a default Prometheus
 	DelayedNameRemoval bool // the promql-delayed-name-removal feature
 
 	Scope        string // see scope.Scope.String

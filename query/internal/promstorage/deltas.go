@@ -1,6 +1,8 @@
 package promstorage
 
 import (
+	"errors"
+	"maps"
 	"slices"
 	"sort"
 
@@ -46,7 +48,8 @@ type deltaState struct {
 // call implements promql.FunctionCall.
 func (f *deltaFunction) call(scalars []promql.Vector, matrix promql.Matrix, args parser.Expressions, enh *promql.EvalNodeHelper) (promql.Vector, annotations.Annotations) {
 	set := selectedBy(args[0])
-	if set == nil || enh.StartTimestamps != nil || len(matrix) == 0 {
+	ignoresStarts := enh.StartTimestamps == nil
+	if set == nil || ignoresStarts || len(matrix) == 0 {
 		return f.original(scalars, matrix, args, enh)
 	}
 	state := &set.deltas
@@ -59,16 +62,35 @@ func (f *deltaFunction) call(scalars []promql.Vector, matrix promql.Matrix, args
 		return f.ofDeltas(state, matrix[0], args, enh)
 	case deltas.Changed:
 		return f.ofChanged(state, matrix[0], args, enh)
-	case deltas.Mixed:
-		enh.StartTimestamps = &promql.StartTimestamps{Floats: state.kinds.Starts()}
-		out, _ := f.original(scalars, matrix, args, enh) // floats cause only the warning about overlaps
-		enh.StartTimestamps = nil
-		return out, nil
 	case deltas.Ambiguous:
-		out, notes := f.original(scalars, matrix, args, enh)
+		out, notes := f.ofCumulative(scalars, matrix, args, enh)
 		return out, notes.Add(deltas.AmbiguousWarning(state.metadata.Metric()))
 	}
-	return f.original(scalars, matrix, args, enh)
+	return f.ofCumulative(scalars, matrix, args, enh)
+}
+
+// ofCumulative calls the function of Prometheus, but keeps its warning about overlaps only if deltas.Overlaps agrees.
+func (f *deltaFunction) ofCumulative(scalars []promql.Vector, matrix promql.Matrix, args parser.Expressions, enh *promql.EvalNodeHelper) (promql.Vector, annotations.Annotations) {
+	out, notes := f.original(scalars, matrix, args, enh)
+	if len(notes) > 0 && !hasOverlap(&matrix[0], enh.StartTimestamps) {
+		maps.DeleteFunc(notes, func(_ string, note error) bool { return errors.Is(note, annotations.StartTimeOverlapWarning) })
+	}
+	return out, notes
+}
+
+// hasOverlap reports whether deltas.Overlaps is true for any sample of a window.
+func hasOverlap(window *promql.Series, starts *promql.StartTimestamps) bool {
+	for i := 1; i < len(starts.Floats); i++ {
+		if deltas.Overlaps(starts.Floats[i-1], window.Floats[i-1].T, starts.Floats[i]) {
+			return true
+		}
+	}
+	for i := 1; i < len(starts.Histograms); i++ {
+		if deltas.Overlaps(starts.Histograms[i-1], window.Histograms[i-1].T, starts.Histograms[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // selectedBy returns the series of a range selector, or nil unless a Querier reads them for an evaluation.

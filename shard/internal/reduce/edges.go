@@ -51,12 +51,17 @@ func (r *Reducer) Span() (minT, maxT int64) { return r.starts.first + 1, r.ends.
 
 // Touches reports whether any window overlaps a time range.
 func (r *Reducer) Touches(minT, maxT int64) bool {
-	return minT <= r.ends.last && r.ends.from(minT)-r.width < maxT
+	return minT <= r.ends.last && r.ends.from(minT)-r.windows.Width < maxT
 }
 
 // divided reports whether a window starts or ends between two timestamps.
 func (r *Reducer) divided(minT, maxT int64) bool {
 	return r.ends.from(minT) < maxT || r.need != model.NeedLast && r.starts.from(minT) < maxT
+}
+
+// MaySummarize reports whether AddStats, or a rollup on a grid, can accept a chunk. A grid of 0 means that there is no rollup.
+func (r *Reducer) MaySummarize(minT, maxT, grid int64) bool {
+	return r.need != model.NeedAll && (grid != 0 && r.Aligned(minT, maxT, grid) || !r.divided(minT, maxT))
 }
 
 // Aligned reports whether a rollup on this grid resolves all window edges between two timestamps.
@@ -82,5 +87,5 @@ func (r *Reducer) Cell(t int64) (end int64, inside bool) {
 	if t > r.nextStart {
 		r.nextStart = r.starts.after(r.nextStart, t)
 	}
-	return min(r.nextStart, r.nextEnd), r.nextEnd != math.MaxInt64 && r.nextEnd-r.width < t
+	return min(r.nextStart, r.nextEnd), r.nextEnd != math.MaxInt64 && r.nextEnd-r.windows.Width < t
 }

@@ -23,9 +23,11 @@ const denseStep = 10
 // Reducer appends the entries for one series to columns. Call Reset first and Finish last.
 type Reducer struct {
 	dst          *model.Columns
+	windows      model.Windows
 	need         model.Need
-	width        int64
 	starts, ends edges
+
+	start int64 // the start timestamp of the entries that are not in dst.ST yet
 
 	nextStart, nextEnd int64 // the edges that bound the current cell
 
@@ -41,7 +43,7 @@ func (r *Reducer) Reset(dst *model.Columns, w *model.Windows) {
 	dst.NoStaleMarkers = w.Need != model.NeedLast
 	ends := edges{w.First, w.First + int64(w.Count-1)*w.Step, max(w.Step, 1)}
 	starts := edges{ends.first - w.Width, ends.last - w.Width, ends.step}
-	*r = Reducer{dst: dst, need: w.Need, width: w.Width, starts: starts, ends: ends,
+	*r = Reducer{dst: dst, windows: *w, need: w.Need, starts: starts, ends: ends,
 		nextStart: starts.first, nextEnd: ends.first, sums: r.sums}
 }
 
@@ -174,7 +176,7 @@ func (r *Reducer) Add(t []int64, v []float64, stats *chunk.Stats) error {
 	}
 	perMilli := float64(len(t)-1) / (float64(t[len(t)-1]) - float64(t[0]) + 1)
 	sparse := r.ends.first != r.ends.last && perMilli*float64(r.ends.step) < denseStep
-	if sparse || r.need == model.NeedAll && r.width >= r.ends.step {
+	if sparse || r.need == model.NeedAll && r.windows.Width >= r.ends.step {
 		r.dst.T, r.dst.V = append(r.dst.T, t...), append(r.dst.V, v...)
 		return r.drain()
 	}
@@ -286,17 +288,20 @@ func (r *Reducer) drain() error {
 	if len(r.dst.N) > 0 {
 		r.pad()
 	}
+	r.completeStarts()
 	return r.dst.Drain()
 }
 
 // Finish completes the columns. It can fail with ErrInexact.
 func (r *Reducer) Finish() error {
+	r.completeStarts()
+
 	c := r.dst
 	if len(c.N) == 0 {
 		return nil
 	}
 	r.pad()
-	if r.need == model.NeedSum && r.largest*float64(widest(c, r.width)) >= 1<<53 {
+	if r.need == model.NeedSum && r.largest*float64(widest(c, r.windows.Width)) >= 1<<53 {
 		return ErrInexact
 	}
 	return nil

@@ -11,7 +11,9 @@ import (
 type Summary struct {
 	T []int64
 	V []float64
-	N []int32 // only the total is significant
+	N []int32 // only the total for each start timestamp is significant
+
+	Starts Starts
 
 	largest float64 // see Reducer.largest
 }
@@ -23,30 +25,49 @@ func (r *Reducer) Summary() (Summary, bool) {
 	if len(entries.T) == 0 {
 		return Summary{}, true
 	}
-	count := total(entries.N)
-	if r.need == model.NeedAll || count > math.MaxInt32 {
+	if r.need == model.NeedAll || total(entries.N) > math.MaxInt32 {
 		return Summary{}, false
 	}
+
+	r.RestoreStarts()
+	starts := StartsOf(entries.ST)
+
 	var out model.Columns
 	r.dst = &out
-	r.addCell(entries.T, entries.V, int32(count), true)
+	for from := 0; from < len(entries.T); {
+		start, to := starts.run(entries.V, from)
+		r.SetStart(start)
+		r.addCell(entries.T[from:to], entries.V[from:to], int32(total(entries.N[from:to])), true)
+		from = to
+	}
+	if len(starts.Each) > 0 {
+		r.extendStarts()
+		starts.Each = out.ST
+	}
 	r.dst = entries
-	return Summary{T: out.T, V: out.V, N: out.N, largest: r.largest}, true
+
+	return Summary{T: out.T, V: out.V, N: out.N, Starts: starts, largest: r.largest}, true
 }
 
 // AddSummary adds samples that are in a window. It modifies them only to remove stale markers. It fails with
 // ErrInexact if an earlier value has made it necessary to keep all samples.
 func (r *Reducer) AddSummary(s *Summary) error {
-	t, v, n := dropStale(s.T, s.V, s.N)
-	if len(t) == 0 {
-		return nil
+	for from := 0; from < len(s.T); {
+		start, to := s.Starts.run(s.V, from)
+		t, v, n := dropStale(s.T[from:to], s.V[from:to], s.N[from:to])
+		from = to
+		if len(t) == 0 {
+			continue
+		}
+		if r.need == model.NeedAll {
+			return ErrInexact
+		}
+
+		r.largest = max(r.largest, s.largest)
+		r.pad()
+		r.SetStart(start)
+		r.addCell(t, v, int32(total(n)), true)
 	}
-	if r.need == model.NeedAll {
-		return ErrInexact
-	}
-	r.largest = max(r.largest, s.largest)
-	r.pad()
-	r.addCell(t, v, int32(total(n)), true)
 	return nil
 }
 

@@ -30,7 +30,7 @@ type Shape uint8
 // Each Shape implies the ones before it.
 const (
 	Any     Shape = iota
-	Numbers       // no value is NaN, and the chunk has no start timestamps
+	Numbers       // no value is NaN, and all samples have the same start timestamp
 	Rising        // no value is less than the one before
 
 	shapeBits   = 2
@@ -44,10 +44,10 @@ type record struct {
 	shape Shape
 }
 
-// Append returns the list with a chunk of the samples added, which must be those of a Tail. next is the value
-// that will follow them, or NaN if it is unknown. buf is scratch memory. The list grows by a quarter instead
-// of doubling, because every series has one.
-func (cs Chunks) Append(e *chunk.Encoder, buf *[]byte, c *model.Columns, next float64) Chunks {
+// Append returns the list with a chunk of the samples added, which must be those of a Tail. next is the sample
+// that will follow them, or has the value NaN if it is unknown. buf is scratch memory. The list grows by a quarter
+// instead of doubling, because every series has one.
+func (cs Chunks) Append(e *chunk.Encoder, buf *[]byte, c *model.Columns, next Sample) Chunks {
 	base := e.Base
 	e.Base = c.T[0]
 	*buf = e.Floats((*buf)[:0], c.T, c.V, c.ST)
@@ -67,19 +67,21 @@ func (cs Chunks) Append(e *chunk.Encoder, buf *[]byte, c *model.Columns, next fl
 	return binary.LittleEndian.AppendUint16(cs, uint16(size<<shapeBits)|uint16(shapeOf(c, next)))
 }
 
-func shapeOf(c *model.Columns, next float64) Shape {
-	if len(c.ST) > 0 || math.IsNaN(next) {
+func shapeOf(c *model.Columns, next Sample) Shape {
+	startChanges := len(c.ST) == 0 && next.ST != 0 || slices.ContainsFunc(c.ST, func(st int64) bool { return st != next.ST })
+	if startChanges || math.IsNaN(next.V) {
 		return Any
 	}
-	shape := Rising
+
+	shape, following := Rising, next.V
 	for _, v := range slices.Backward(c.V) {
 		if math.IsNaN(v) {
 			return Any
 		}
-		if v > next {
+		if v > following {
 			shape = Numbers
 		}
-		next = v
+		following = v
 	}
 	return shape
 }

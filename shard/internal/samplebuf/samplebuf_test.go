@@ -54,7 +54,7 @@ func TestChunks(t *testing.T) {
 	}
 	for i := range int64(3) { // the finder must notice each new chunk
 		values := []float64{float64(i), 0.5}
-		chunks = chunks.Append(&enc, new([]byte), &model.Columns{T: []int64{100 * i, 100*i + 10}, V: values}, math.NaN())
+		chunks = chunks.Append(&enc, new([]byte), &model.Columns{T: []int64{100 * i, 100*i + 10}, V: values}, Sample{V: math.NaN()})
 		require.Equal(t, values, around(100*i+10))
 	}
 	require.Equal(t, []float64{1, 0.5}, around(100))

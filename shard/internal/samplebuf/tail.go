@@ -22,7 +22,8 @@ type Sample struct {
 // active series has a Tail. The zero value is empty. It can hold at most 255 samples.
 //
 // A sample consists of a header byte, the change of the time step unless that is 0, the distance to the start
-// timestamp if there is one, and the change of the value. The header selects the first encoding that fits:
+// timestamp unless there is none or it is that of the first sample, and the change of the value. The header selects the
+// first encoding that fits:
 //
 //	0               the value is unchanged
 //	tailInteger     the difference as a varint, if both values are integers
@@ -46,10 +47,9 @@ const (
 	tailStart       = 0x60 // mask for the encoding of the start timestamp
 	tailStep        = 0x80
 
-	// A start timestamp is stored without the offset of these temporalities, which would double its size.
-	tailOtherStart      = 0x20
-	tailDeltaStart      = 0x40
-	tailCumulativeStart = 0x60
+	tailOtherStart = 0x20
+	tailDeltaStart = 0x40 // stored without the offset of its temporality, which would double the size of every sample
+	tailFirstStart = 0x60 // that of the first sample, which is not stored again
 
 	maxSampleBytes = 1 + 3*binary.MaxVarintLen64
 	tailUnit       = 32 // the buffer grows in steps of this many bytes
@@ -77,11 +77,19 @@ func (a *Tail) Add(x, last Sample) {
 		b = binary.AppendVarint(b, d-int64(a.step))
 		a.step = stepAfter(a.n, d)
 	}
-	if x.ST != 0 {
-		encoding := startEncoding(x.ST)
-		b[0] |= encoding
-		b = binary.AppendVarint(b, x.T-x.ST+startOffset(encoding))
+
+	switch {
+	case x.ST == 0:
+	case temporality.IsDelta(x.ST):
+		b[0] |= tailDeltaStart
+		b = binary.AppendVarint(b, x.T-x.ST+startOffset(tailDeltaStart))
+	case x.ST == a.FirstStart():
+		b[0] |= tailFirstStart
+	default:
+		b[0] |= tailOtherStart
+		b = binary.AppendVarint(b, x.T-x.ST)
 	}
+
 	b = appendChange(b, x.V, last.V)
 	size := int(a.len) + len(b)
 	if size > int(a.units)*tailUnit {
@@ -95,22 +103,9 @@ func (a *Tail) Add(x, last Sample) {
 	a.n++
 }
 
-func startEncoding(st int64) byte {
-	switch temporality.Of(st) {
-	case temporality.Delta:
-		return tailDeltaStart
-	case temporality.Cumulative:
-		return tailCumulativeStart
-	}
-	return tailOtherStart
-}
-
 func startOffset(encoding byte) int64 {
-	switch encoding {
-	case tailDeltaStart:
+	if encoding == tailDeltaStart {
 		return temporality.Delta.Offset()
-	case tailCumulativeStart:
-		return temporality.Cumulative.Offset()
 	}
 	return 0
 }
@@ -185,11 +180,29 @@ func (a *Tail) First() (t int64) {
 	return t
 }
 
+// FirstStart returns the start timestamp of the first sample, or 0 if there is none.
+func (a *Tail) FirstStart() int64 {
+	b := a.bytes()
+	if len(b) == 0 || b[0]&tailStart == 0 {
+		return 0
+	}
+
+	t, at := int64(0), 1
+	if b[0]&tailStep != 0 {
+		t, at = varintAt(b, at)
+	}
+	distance, _ := varintAt(b, at)
+	return t - distance + startOffset(b[0]&tailStart)
+}
+
 // Prefetch loads the samples into the CPU cache.
 func (a *Tail) Prefetch() { prefetch.Head(a.bytes(), int(a.len)) }
 
 // Read appends all samples to c.
-func (a *Tail) Read(c *model.Columns) {
+func (a *Tail) Read(c *model.Columns) { a.ReadOmitting(c, 0) }
+
+// ReadOmitting is Read for a caller that does not need one start timestamp. The samples with it are read as if they had none.
+func (a *Tail) ReadOmitting(c *model.Columns, omitStart int64) {
 	had, n := len(c.T), int(a.n)
 	c.T, c.V = slices.Grow(c.T, n)[:had+n], slices.Grow(c.V, n)[:had+n]
 	b := unsafe.Slice(a.at, a.len)
@@ -197,6 +210,7 @@ func (a *Tail) Read(c *model.Columns) {
 	var t, step, d, number int64 // number is v as an integer of the kind numberKind
 	var v float64
 	var numberKind byte
+	var firstStart int64
 	for i, at := 0, 0; i < len(ts); i++ {
 		head := b[at]
 		at++
@@ -206,9 +220,18 @@ func (a *Tail) Read(c *model.Columns) {
 			t += d
 			step = int64(stepAfter(uint8(i), step+d))
 		}
-		if head&tailStart != 0 {
-			d, at = varintAt(b, at)
-			c.ST = append(padded(c.ST, had+i), t-d+startOffset(head&tailStart))
+		if encoding := head & tailStart; encoding != 0 {
+			start := firstStart
+			if encoding != tailFirstStart {
+				d, at = varintAt(b, at)
+				start = t - d + startOffset(encoding)
+			}
+			if i == 0 {
+				firstStart = start
+			}
+			if start != omitStart {
+				c.ST = append(padded(c.ST, had+i), start)
+			}
 		}
 		switch kind := head & tailValue; kind {
 		case 0:

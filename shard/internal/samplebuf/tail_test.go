@@ -42,6 +42,9 @@ func TestTail(t *testing.T) {
 					if rnd.IntN(4) == 0 {
 						x.ST = temporality.Record(temporality.Kind(rnd.IntN(4)), x.T, x.T-rnd.Int64N(1<<40)+10)
 					}
+					if len(want) > 0 && rnd.IntN(3) == 0 {
+						x.ST = want[0].ST
+					}
 					a.Add(x, last)
 					want, shared = append(want, x), append(shared, a)
 				}
@@ -71,6 +74,9 @@ func checkTail(t *testing.T, a *Tail, want []Sample) {
 	}
 	if got := a.First(); got != want[0].T {
 		t.Errorf("the first timestamp is %d, want %d", got, want[0].T)
+	}
+	if got := a.FirstStart(); got != want[0].ST {
+		t.Errorf("the first start timestamp is %d, want %d", got, want[0].ST)
 	}
 	if len(c.T) != len(want) {
 		t.Errorf("%d samples, want %d", len(c.T), len(want))
