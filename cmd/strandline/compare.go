@@ -26,6 +26,7 @@ func newCompare() *cobra.Command {
 		Long: `Run the same queries on this server and another one, and list every series, value and error that differs.
 The queries come from rule files and dashboards, including Grafana dashboards. Without a rule file, the other
 server's rules are used. If a result is equal, this server must also have the series that the query reads.
+Both servers are requested to ignore start timestamps, as Prometheus does by default.
 
 With --samples, compare the raw samples instead. Use this for VictoriaMetrics, which computes functions such as
 rate differently.

@@ -41,6 +41,20 @@ func TestCompareRequiresData(t *testing.T) {
 	require.Regexp(t, `2 match, 0 differ; 1 have no data.*\n<nil>`, compare(full, full))
 }
 
+// TestCompareIgnoresStartTimestamps compares a server that has start timestamps with one that has none, as Prometheus by default.
+func TestCompareIgnoresStartTimestamps(t *testing.T) {
+	t.Parallel()
+	at := time.Now().Add(-10 * time.Minute).UnixMilli()
+	samples := fmt.Sprintf(`{"metric":{"__name__":"errors_total"},"values":[1,1],"timestamps":[%d,%d]`, at, at+15_000)
+	with := serverWith(t, samples+fmt.Sprintf(`,"start_timestamps":[%d,%[1]d]}`+"\n", at-1000))
+	without := serverWith(t, samples+"}\n")
+	file := tempFile(t, "rules.yml", "groups: [{name: g, rules: [{record: errors, expr: 'increase(errors_total[5m])'}]}]")
+
+	require.Regexp(t, `1 match, 0 differ.*\n<nil>`, combinedOutput("compare", "--server", with, "--with", without, file))
+	require.Regexp(t, `(?s)results differ.*exit status 1`,
+		combinedOutput("compare", "--server", without, "--with", with, "--with-header", "X-Prometheus-Use-Start-Timestamps: true", file))
+}
+
 func TestCompareReportsMetricsQLRulesIndividually(t *testing.T) {
 	t.Parallel()
 	here := serverWith(t, "")

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -148,8 +150,8 @@ func (c *comparer) compare(ctx context.Context, q expression, result *compared) 
 	var got, want *client.Response
 	var gotErr, wantErr error
 	var both errgroup.Group
-	both.Go(func() error { got, gotErr = c.Tested.Query(ctx, path, form); return nil })
-	both.Go(func() error { want, wantErr = c.Reference.Query(ctx, path, form); return nil })
+	both.Go(func() error { got, gotErr = queryWithoutStarts(ctx, c.Tested, path, form); return nil })
+	both.Go(func() error { want, wantErr = queryWithoutStarts(ctx, c.Reference, path, form); return nil })
 	_ = both.Wait() // the errors are compared
 	if err := ctx.Err(); err != nil {
 		return err
@@ -187,6 +189,13 @@ func (c *comparer) compare(ctx context.Context, q expression, result *compared) 
 		result.Differ = append(result.Differ, comparison{q.where, q.expr, diffs})
 	}
 	return nil
+}
+
+// queryWithoutStarts requests the result of a default Prometheus, which ignores start timestamps. Both servers get the
+// request, so that the comparison depends neither on their settings nor on which of them has stored start timestamps.
+func queryWithoutStarts(ctx context.Context, server *client.Client, path string, form url.Values) (*client.Response, error) {
+	header := http.Header{"X-Prometheus-Use-Start-Timestamps": {"false"}}
+	return server.Call(ctx, client.Request{Method: http.MethodPost, Path: path, Form: form, Header: header, Wait: client.Unlimited, Repeatable: true})
 }
 
 func errText(err error) string {
