@@ -318,6 +318,8 @@ func (ev *evaluation) kernelOf(e *parser.Call, at int, g grid, width time.Durati
 	switch {
 	case functions.Is(e, functions.IgnoresValues):
 		return rangeFunctions[name](width)
+	case functions.Is(e, functions.Increments):
+		return always(windowSums)(width)
 	case rangeFunctions[name] != nil:
 		own = rangeFunctions[name](width)
 	case name == "quantile_over_time":

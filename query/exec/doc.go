@@ -68,6 +68,7 @@
 //     the range functions. counter.go and histogram_counter.go extend those for counters to deltas and
 //     to start timestamps. The loops of the range functions and the aggregations leave most of their
 //     steps to internal/simd if the CPU has AVX2.
+//   - increments.go makes a selector read the increments of counters, for exact_increase.
 //   - aggregate.go and topk.go accumulate series into groups (grouping.go) as they arrive. quantile
 //     needs all series of a group and buffers them (held.go, quantile.go).
 //   - binary.go, match.go and setop.go implement binary operators and vector matching.

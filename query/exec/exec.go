@@ -333,9 +333,7 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 	}
 	defer func() {
 		for _, s := range ev.selectors {
-			if s.prior.sel != nil {
-				s.prior.sel.Close()
-			}
+			s.closeEarlier()
 		}
 	}()
 	err = drain(ctx, ev, root, g)

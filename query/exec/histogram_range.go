@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/deltas"
+	"github.com/strandline-db/strandline/query/internal/functions"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
 
@@ -45,6 +46,8 @@ func newHistogramFunction(name string, width time.Duration, pos posrange.Positio
 		f.kernel = lastTwoHistograms(false)
 	case "sum_over_time", "avg_over_time":
 		f.kernel, f.hints = sumOfHistograms(name == "avg_over_time"), true
+	case functions.ExactIncrease:
+		f.kernel = sumOfHistograms(false)
 	case "first_over_time":
 		f.kernel, f.hints = oldestHistogram, use.hints
 	case "last_over_time":

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/increments"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -30,7 +31,18 @@ type selection struct {
 	assumesUntyped bool // it is narrowed in a way that typed series would invalidate
 	claimed        bool // it has started, or another node computes its series
 
-	prior priorSelection
+	prior      priorSelection
+	increments *increments.Reader // nil unless the function reads increments
+}
+
+// closeEarlier releases the series that were selected before the time range.
+func (s *selection) closeEarlier() {
+	if s.prior.sel != nil {
+		s.prior.sel.Close()
+	}
+	if s.increments != nil {
+		s.increments.Close()
+	}
 }
 
 // selectAll looks up the series of all selectors in one snapshot, each distinct request once.

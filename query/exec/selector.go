@@ -303,6 +303,7 @@ func (s *selector) begin(ctx context.Context) {
 		size = 1
 	}
 	s.recorder = downsampled.RecorderOf(ctx)
+	s.prepareIncrements()
 	s.team = s.ev.newTeam(size, s.when.n, s.kernel, s.prepare)
 }
 
@@ -369,7 +370,7 @@ func (s *selector) read(r *reading, i int) error {
 	}
 	c.Reset()
 	s.requestStarts(r, out)
-	if err := readWindows(s.sel.list[i], c, &r.windows); err != nil {
+	if err := s.readInput(r, s.sel.list[i]); err != nil {
 		return err
 	}
 	if !c.ConvertHistograms() || len(r.hists.T) > 0 && out.vals != nil {

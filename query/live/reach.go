@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query/internal/functions"
+	"github.com/strandline-db/strandline/query/internal/increments"
 )
 
 // reach describes which steps a sample of the matching series can change.
@@ -124,6 +125,12 @@ func (w *readWalker) walk(node parser.Node, t readTimes) {
 	case *parser.Call:
 		if functions.Is(n, functions.SelectsSeries) {
 			w.info(n, t)
+			return
+		}
+		if functions.Is(n, functions.Increments) {
+			ms := unwrap(n.Args[0]).(*parser.MatrixSelector)
+			width := ms.Range.Milliseconds()
+			w.selector(ms.VectorSelector.(*parser.VectorSelector), t, width+increments.Reach(width))
 			return
 		}
 	}

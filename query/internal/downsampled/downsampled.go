@@ -28,7 +28,7 @@ func Fill(function string) model.Fill {
 		return model.FillNone
 	case f.Has(functions.Sums):
 		return model.FillSpread
-	case f.Has(functions.Counter) && f.Has(functions.Differences):
+	case f.Has(functions.Counter|functions.Increments) && f.Has(functions.Differences):
 		return model.FillLinear
 	}
 	return model.FillPoint
@@ -64,7 +64,7 @@ func warning(function string, gauge bool) string {
 	case functions.Of(function).Has(functions.IndividualSamples):
 		return function + " depends on the individual samples, so its result can be far from the original one; " +
 			"query a later range, or preserve future results with a recording rule"
-	case gauge && functions.Of(function).Has(functions.Counter):
+	case gauge && functions.Of(function).Has(functions.Counter|functions.Increments):
 		return "a series decreases as often as a gauge, and not every decrease was kept, so the result of " + function +
 			" can be far from the original one; use delta or deriv for gauges"
 	}

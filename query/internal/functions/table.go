@@ -2,7 +2,7 @@ package functions
 
 import "github.com/strandline-db/strandline/shard/model"
 
-// table has an entry for each function in parser.Functions.
+// table has an entry for each function in Signatures.
 var table = map[string]Function{
 	// Counters and differences.
 	"delta":    {Traits: PerSeries | ReturnsHistograms | Differences | PreservesMean, Need: model.NeedEnds},
@@ -11,6 +11,9 @@ var table = map[string]Function{
 	"irate":    {Traits: PerSeries | Counter | Deltas | ReturnsHistograms | Differences | PreservesMean, Need: model.NeedLastTwo},
 	"rate":     {Traits: PerSeries | Counter | Deltas | ChecksCounter | ReturnsHistograms | Differences | PreservesMean, Need: model.NeedCounter},
 	"resets":   {Traits: PerSeries | Counter | PreservesMean, Need: model.NeedCounter},
+
+	// Totals of counters.
+	ExactIncrease: {Traits: PerSeries | Increments | ReturnsHistograms | Differences | PreservesMean},
 
 	// Other range functions.
 	"changes":                      {Traits: PerSeries | IndividualSamples},

@@ -10,14 +10,14 @@ import (
 )
 
 func TestTableHasAllFunctions(t *testing.T) {
-	require.Equal(t, slices.Sorted(maps.Keys(parser.Functions)), slices.Sorted(maps.Keys(table)),
+	require.Equal(t, slices.Sorted(maps.Keys(Signatures())), slices.Sorted(maps.Keys(table)),
 		"follow query/internal/functions/README.md")
 }
 
 // TestTraitsFitSignatures checks the assumptions about arguments that the users of each trait make.
 func TestTraitsFitSignatures(t *testing.T) {
-	const ofRanges = KeepsName | Counter | Deltas | ChecksCounter | SortsWindow | Sums | Differences | FitsLine | IndividualSamples | IgnoresValues
-	for name, signature := range parser.Functions {
+	const ofRanges = KeepsName | Counter | Deltas | ChecksCounter | Increments | SortsWindow | Sums | Differences | FitsLine | IndividualSamples | IgnoresValues
+	for name, signature := range Signatures() {
 		f, args := Of(name), signature.ArgTypes
 		if f.Has(ofRanges) || f.Need != 0 {
 			require.Contains(t, args, parser.ValueTypeMatrix, "%s has a trait of range functions", name)

@@ -33,6 +33,9 @@ const (
 	Deltas
 	// ChecksCounter is for a function that reports metric names without a counter's suffix, and overlapping start timestamps.
 	ChecksCounter
+	// Increments is for a range function that reads what each sample adds to its counter, instead of the samples. It depends on
+	// the sample before its window. See package increments.
+	Increments
 	// PrometheusOnly is for a function that needs more than the timestamps and values of samples. It always falls back.
 	PrometheusOnly
 	// SortsWindow is for a function that sorts the values of each window, which counts toward the limit on subqueries.

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/ast"
 	"github.com/strandline-db/strandline/query/internal/functions"
+	"github.com/strandline-db/strandline/query/internal/increments"
 	"github.com/strandline-db/strandline/query/internal/rangedep"
 	"github.com/strandline-db/strandline/query/internal/syntax"
 	"github.com/strandline-db/strandline/shard/model"
@@ -103,6 +104,9 @@ func (w *windowFinder) visit(expr parser.Expr, from, to int64) (reason string) {
 	case *parser.Call:
 		if functions.Is(n, functions.SelectsSeries|functions.Sorts) {
 			return n.Func.Name + "()"
+		}
+		if functions.Is(n, functions.Increments) {
+			from -= increments.Reach(n.Args[0].(*parser.MatrixSelector).Range.Milliseconds())
 		}
 	case *parser.AggregateExpr:
 		if n.Op == parser.COUNT || n.Op == parser.GROUP {

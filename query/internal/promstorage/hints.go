@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/query/exec"
+	"github.com/strandline-db/strandline/query/internal/increments"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -28,6 +29,9 @@ type selection struct {
 	once sync.Once
 	list []model.Series
 	err  error
+
+	incrementsOnce sync.Once
+	increments     *increments.Reader // see convertToIncrements
 }
 
 // histogramBefore returns the histogram that precedes the time range in the series with these labels. It returns nil if

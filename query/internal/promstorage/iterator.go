@@ -29,6 +29,7 @@ type series struct {
 type use struct {
 	function string // as in package downsampled
 	recorder *downsampled.Recorder
+	width    int64 // of a range selector, in milliseconds
 }
 
 // useOf returns the use of a selector. Only the evaluation of a query reads estimates: remote read
@@ -38,9 +39,9 @@ func useOf(r *downsampled.Recorder, hints *storage.SelectHints) use {
 	case r == nil || hints == nil:
 		return use{}
 	case hints.Range == 0:
-		return use{downsampled.Instant, r}
+		return use{downsampled.Instant, r, 0}
 	default:
-		return use{hints.Func, r}
+		return use{hints.Func, r, hints.Range}
 	}
 }
 
@@ -100,6 +101,9 @@ func (it *iterator) load() bool {
 	it.cols.Fill = downsampled.Fill(it.src.use.function)
 	it.cols.Context = it.src.selection.ctx
 	it.err = it.src.Read(it.cols)
+	if it.err == nil {
+		it.err = it.convertToIncrements()
+	}
 	if it.err == nil {
 		it.src.use.recorder.Read(it.src.use.function, downsampled.Estimates(it.cols))
 		it.held = int64(len(it.cols.T) + len(it.cols.Hist))

@@ -27,7 +27,7 @@ var metricsQLFunctions = map[string]string{
 	"histogram_share":     "histogram_fraction(-Inf, limit, q)",
 	"holt_winters":        "double_exponential_smoothing(m[1h], sf, tf), which is experimental",
 	"increase_prometheus": "increase(m[5m])",
-	"increase_pure":       "increase(m[5m])",
+	"increase_pure":       "exact_increase(m[5m])",
 	"keep_last_value":     "last_over_time(q[1h:])",
 	"label_copy":          `label_replace(q, "to", "$1", "from", "(.+)")`,
 	"label_del":           "sum without (label) (q)",

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/strutil"
 
+	"github.com/strandline-db/strandline/query/internal/functions"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -36,8 +37,11 @@ var errTooManyTokens = fmt.Errorf("%w: the expression is too large; the maximum 
 // boundedParser rejects input that would use too much memory or CPU time before evaluation starts.
 type boundedParser struct{ parser.Parser }
 
-// Bounded returns a parser that enforces the limits of this package.
-func Bounded(o parser.Options) parser.Parser { return boundedParser{parser.NewParser(o)} }
+// Bounded returns a parser that accepts Strandline's functions and enforces the limits of this package.
+func Bounded(o parser.Options) parser.Parser {
+	o.Functions = functions.Signatures()
+	return boundedParser{parser.NewParser(o)}
+}
 
 // ParseExpr implements parser.Parser.
 func (p boundedParser) ParseExpr(text string) (parser.Expr, error) {
@@ -54,6 +58,9 @@ func (p boundedParser) ParseExpr(text string) (parser.Expr, error) {
 		return expr, err
 	}
 	if err := checkTree(expr); err != nil {
+		return nil, err
+	}
+	if err := checkIncrements(expr); err != nil {
 		return nil, err
 	}
 	return expr, nil

@@ -113,7 +113,7 @@ func isNonNegative(expr parser.Expr) bool {
 	case *parser.ParenExpr:
 		return isNonNegative(e.Expr)
 	case *parser.Call:
-		return slices.Contains([]string{"rate", "irate", "increase", "changes", "resets", "count_over_time", "present_over_time"}, e.Func.Name)
+		return slices.Contains([]string{"rate", "irate", "increase", "exact_increase", "changes", "resets", "count_over_time", "present_over_time"}, e.Func.Name)
 	case *parser.AggregateExpr:
 		keepsSign := e.Op == parser.SUM || e.Op == parser.MIN || e.Op == parser.MAX
 		return e.Op == parser.COUNT || e.Op == parser.GROUP || keepsSign && isNonNegative(e.Expr)
