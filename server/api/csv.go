@@ -137,6 +137,12 @@ func checkQueryFormat(f *form, o *query.QueryOptions) error {
 	return nil
 }
 
+// WarningHeaderValue returns a warning in the form of HeaderWarning.
+func WarningHeaderValue(text string) string {
+	runes := []rune(text)
+	return strconv.QuoteToASCII(string(runes[:min(len(runes), maxWarningRunes)]))
+}
+
 // useCSV changes the response to a query from JSON to CSV.
 func useCSV(f *form, ans *answer, v parser.Value) {
 	ans.kind = csvType + "; charset=utf-8"
@@ -145,8 +151,7 @@ func useCSV(f *form, ans *answer, v parser.Value) {
 		warnings, infos := query.Notes(ans.expr, ans.notes, maxNotes)
 		for _, list := range [][]string{ans.warnings, warnings, infos} {
 			for _, text := range list {
-				runes := []rune(text)
-				f.rc.Response.Header.Add(HeaderWarning, strconv.QuoteToASCII(string(runes[:min(len(runes), maxWarningRunes)])))
+				f.rc.Response.Header.Add(HeaderWarning, WarningHeaderValue(text))
 			}
 		}
 		return csvError(e.csv(v))

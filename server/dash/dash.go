@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/cache"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
+	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/selector"
 	"github.com/strandline-db/strandline/shard/model"
@@ -67,17 +68,22 @@ func (d *Dash) LimitCacheBytes(bytes int64) { d.cache.LimitBytes(bytes) }
 // may be called more than once.
 func (d *Dash) Close() error { return d.cache.Close() }
 
-// request is what a request asks: the key of its answer and how to make that, but for
-// the closing brace; warnings are of the evaluation.
+// request is a parsed request: the cache key of its response, and the function that writes the response. That omits the end of
+// the response, which has the warnings.
 type request struct {
 	key     []byte
+	isCSV   bool
 	compute func(ctx context.Context, e *encoder) (warnings []string, err error)
 }
 
-// handler returns the handler of the route whose parameters parse reads.
-func (d *Dash) handler(parse func(*fasthttp.Args) (*request, error)) fasthttp.RequestHandler {
+// handler returns the handler of a route. params lists its parameters as routing.Route.Params does, and parse reads them.
+func (d *Dash) handler(params string, parse func(*fasthttp.Args) (*request, error)) fasthttp.RequestHandler {
+	known, _ := (&routing.Route{Params: params}).Parameters()
 	return func(rc *fasthttp.RequestCtx) {
-		err := d.serve(rc, parse)
+		err := routing.Params{Request: rc}.CheckKnown(known)
+		if err == nil {
+			err = d.serve(rc, parse)
+		}
 		if err == nil {
 			return
 		}
@@ -108,8 +114,13 @@ func (d *Dash) serve(rc *fasthttp.RequestCtx, parse func(*fasthttp.Args) (*reque
 			return err
 		}
 	}
-	rc.SetContentType("application/json")
+
 	rc.Response.Header.Set("Cache-Control", "no-store")
+	if req.isCSV {
+		respondWithCSV(rc, body)
+		return nil
+	}
+	rc.SetContentType("application/json")
 	rc.Response.SetBodyRaw(body)
 	return nil
 }
@@ -157,7 +168,15 @@ func (d *Dash) compute(rc *fasthttp.RequestCtx, synced context.Context, req *req
 		if err != nil {
 			return nil, err
 		}
-		return e.buf, e.finish(append(warnings, d.o.Warnings(synced)...))
+
+		slices.Sort(warnings)
+		warnings = append(slices.Compact(warnings), d.o.Warnings(synced)...)
+		if req.isCSV {
+			err = e.finishCSV(warnings)
+		} else {
+			err = e.finish(warnings)
+		}
+		return e.buf, err
 	}
 	if alone {
 		return d.cache.Bypass(ctx, make)

@@ -191,7 +191,7 @@ func TestHistorical(t *testing.T) {
 	}
 }
 
-// TestHistoricalIsPromQL compares each aggregation and reduction with the query that
+// TestHistoricalIsPromQL compares each aggregation and reduction that does not combine instants with the query that
 // it stands for, on random data with gaps.
 func TestHistoricalIsPromQL(t *testing.T) {
 	f := newFixture(t, nil)
@@ -201,8 +201,12 @@ func TestHistoricalIsPromQL(t *testing.T) {
 			f.add(t, fmt.Sprintf(`m{i="%d"}`, i), age, rnd.NormFloat64()*1e3, nil)
 		}
 	}
-	for agg, fn := range map[string]string{"avg": "avg_over_time", "sum": "sum_over_time", "min": "min_over_time", "max": "max_over_time", "rate": "rate"} {
-		for _, reduce := range []string{"sum", "avg", "min", "max"} {
+	for agg, fn := range map[string]string{"sum": "sum_over_time", "min": "min_over_time", "max": "max_over_time", "increase": "exact_increase"} {
+		reductions := []string{"sum", "avg", "min", "max"}
+		if agg == "min" || agg == "max" {
+			reductions = []string{agg}
+		}
+		for _, reduce := range reductions {
 			a := f.history(t, "metric", `m{i!="3"}`, "period", "1h", "granularity", "1m", "agg", agg, "reduce", reduce)
 			if len(a.Data) < 40 {
 				t.Fatalf("%s %s: %d points", agg, reduce, len(a.Data))
@@ -266,7 +270,7 @@ func TestFaults(t *testing.T) {
 		{400, "bad_data", `\"p99\" is not one of`, dash.PathHistorical, []string{"metric", "a", "agg", "p99"}},
 		{400, "bad_data", "RFC 3339", dash.PathHistorical, []string{"metric", "a", "end", "today"}},
 		{400, "bad_data", "not true or false", dash.PathHistorical, []string{"metric", "a", "open", "half"}},
-		{422, "execution", "dashboard-max-series", dash.PathHistorical, []string{"metric", "wide", "period", "1m", "granularity", "1s"}},
+		{422, "execution", "dashboard-max-series", dash.PathHistorical, []string{"metric", "wide", "by", "i", "period", "1m", "granularity", "1s"}},
 		{422, "execution", "1000 response bytes", dash.PathHistorical, []string{"metric", "long", "period", "1m", "granularity", "1s"}},
 	} {
 		code, body := f.get(c.path, c.args...)
@@ -276,8 +280,8 @@ func TestFaults(t *testing.T) {
 	}
 	for err, want := range map[error]int{model.ErrOverloaded: 503, model.ErrClosed: 503, &model.CorruptionError{Path: "p", Err: errors.New("crc")}: 500} {
 		f.store.SetError(err)
-		for _, path := range []string{dash.PathRealtime, dash.PathHistorical} {
-			if code, body := f.get(path, "metrics", "a", "metric", "a"); code != want {
+		for path, name := range map[string]string{dash.PathRealtime: "metrics", dash.PathHistorical: "metric"} {
+			if code, body := f.get(path, name, "a"); code != want {
 				t.Errorf("%s, %v: %d %s", path, err, code, body)
 			}
 		}
@@ -365,6 +369,8 @@ func TestOptions(t *testing.T) {
 func FuzzRequests(f *testing.F) {
 	f.Add(true, `a,b{c="x,y"},'d'`, "sum")
 	f.Add(false, `m{i="1"}`, "period=1h&granularity=1m&agg=rate&open=1&end=1772625630")
+	f.Add(false, "m", `period=14M&granularity=1w&by=i,"&timezone=Asia/Tokyo`)
+	f.Add(true, "m", "avg&window=1m&by=")
 	f.Add(false, "m", "period=1e300&granularity=-1&end=NaN")
 	s := querytest.New()
 	key := model.AppendKey(nil, labels.FromStrings("__name__", "m", "i", "1"))
@@ -390,7 +396,8 @@ func FuzzRequests(f *testing.F) {
 		if !d.Handle(&rc) {
 			return // a fragment or the like moved the path
 		}
-		if code := rc.Response.StatusCode(); code != 200 && code != 400 && code != 422 || !json.Valid(rc.Response.Body()) {
+		isValid := json.Valid(rc.Response.Body()) || strings.HasPrefix(string(rc.Response.Header.ContentType()), "text/csv")
+		if code := rc.Response.StatusCode(); code != 200 && code != 400 && code != 422 || !isValid {
 			t.Fatalf("%q: %d %s", path, code, rc.Response.Body())
 		}
 	})
@@ -464,7 +471,7 @@ func TestWarnings(t *testing.T) {
 	// PromQL's own are told as well.
 	f.add(t, "mixed", 70*time.Minute, 1, nil)
 	f.add(t, "mixed", 65*time.Minute, 0, &histogram.Histogram{Count: 1, Sum: 1, ZeroThreshold: 0.001, ZeroCount: 1})
-	if _, body := f.get(dash.PathHistorical, "metric", "mixed", "agg", "rate"); !strings.Contains(body, `"warnings":["`) {
+	if _, body := f.get(dash.PathHistorical, "metric", "mixed", "agg", "sum"); !strings.Contains(body, `"warnings":["`) {
 		t.Errorf("got %s", body)
 	}
 }

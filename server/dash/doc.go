@@ -6,8 +6,9 @@
 // The name of the package and its dashboard-* settings are historical. The dashboards of the web UI do not
 // use it; see package dashboards.
 //
-// The latest values and increases come from a model.Reader. Other aggregations are evaluated by the query engine, so they
-// have PromQL semantics. Responses are cached briefly by package cache. Computations receive only
+// The query engine computes all totals, and the values of each series over time (evaluation.go). The latest values and the
+// combination of gauges at each instant (gauges.go) come from a model.Reader, because they must stop counting a series
+// when it ends (runs.go). Responses are cached briefly by package cache. Computations receive only
 // parsed values, so no request data is retained after its handler returns.
 //
 // A Dash is safe for concurrent use. Its only goroutines are those of the cache, and Close waits for

@@ -6,17 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
-	prommodel "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // maxPoints bounds the points of a series, as Prometheus does.
@@ -27,83 +23,91 @@ const aggregations = "avg, sum, min, max, rate, increase"
 
 // span is a request for the values of a metric over a period.
 type span struct {
-	metric, agg, reduce string
-	granularity         time.Duration
-	points              int
+	aggregation
+	metric              string
+	period, granularity length
 	end                 time.Time // zero: the present
 	open                bool      // the window that has not ended too
 	zone                *time.Location
 	hasZone             bool // the request specifies it
-	selector            *parser.VectorSelector
+	isCSV               bool
+}
+
+// result is the content of a response.
+type result struct {
+	rows     []*row  // the series or groups
+	combined []point // of all series
+	warnings []string
 }
 
 // historical reads a request for the values over a period.
 func (d *Dash) historical(args *fasthttp.Args) (*request, error) {
 	s := &span{metric: string(args.Peek("metric"))}
-	period, err := duration(args, "period", 24*time.Hour)
+	if err := s.parseWindows(args); err != nil {
+		return nil, err
+	}
+	if err := s.parseAggregation(args); err != nil {
+		return nil, err
+	}
+	format, err := oneOf(args, "format", "json, csv")
 	if err != nil {
 		return nil, err
 	}
-	if s.granularity, err = duration(args, "granularity", time.Hour); err != nil {
-		return nil, err
+	s.isCSV = format == "csv"
+	if s.isCSV && s.by == nil { // A file has only the rows, so the combined values must be one.
+		s.by = grouping{}
 	}
-	if period < s.granularity {
-		return nil, api.BadParam("period", errors.New("must not be less than the granularity"))
-	}
-	if period/s.granularity > maxPoints {
-		return nil, api.BadParam("granularity", fmt.Errorf("more than %d points: raise the granularity or shorten the period", maxPoints))
-	}
-	s.points = int(period / s.granularity)
 
-	if s.agg, err = oneOf(args, "agg", aggregations); err != nil {
-		return nil, err
+	key := newKey(PathHistorical, s.metric, s.agg, s.reduce, s.by.cacheKey(), format, fmt.Sprint(s.period, s.granularity, s.open, s.hasZone),
+		s.end.String(), s.zone.String(), string(args.Peek("partial")))
+	compute := func(ctx context.Context, e *encoder) ([]string, error) { return d.history(ctx, e, s) }
+	return &request{key: key, isCSV: s.isCSV, compute: compute}, nil
+}
+
+func (s *span) parseWindows(args *fasthttp.Args) (err error) {
+	if s.granularity, err = parseLength(args, "granularity", length{duration: time.Hour}); err != nil {
+		return err
 	}
-	if s.reduce, err = oneOf(args, "reduce", reductions); err != nil {
-		return nil, err
+	defaultPeriod := length{duration: 24 * time.Hour}
+	if s.granularity.duration > defaultPeriod.duration {
+		defaultPeriod = s.granularity
 	}
-	if !args.Has("reduce") && (s.agg == "min" || s.agg == "max") {
-		s.reduce = s.agg
+	if s.period, err = parseLength(args, "period", defaultPeriod); err != nil {
+		return err
 	}
 
 	if v := string(args.Peek("end")); v != "" {
 		if s.end, err = instant(v); err != nil {
-			return nil, api.BadParam("end", err)
+			return api.BadParam("end", err)
 		}
 	}
 	if v := string(args.Peek("open")); v != "" {
 		if s.open, err = strconv.ParseBool(v); err != nil {
-			return nil, api.BadParam("open", fmt.Errorf("%q is not true or false", v))
+			return api.BadParam("open", fmt.Errorf("%q is not true or false", v))
 		}
 	}
 
 	zone := string(args.Peek("timezone"))
 	s.hasZone = zone != ""
 	if s.zone, err = loadZone(cmp.Or(zone, "UTC")); err != nil {
-		return nil, api.BadParam("timezone", err)
+		return api.BadParam("timezone", err)
 	}
-
-	key := newKey(PathHistorical, s.metric, s.agg, s.reduce, period.String(), s.granularity.String(), s.end.String(), strconv.FormatBool(s.open), zone, string(args.Peek("partial")))
-	return &request{key: key, compute: func(ctx context.Context, e *encoder) ([]string, error) { return d.history(ctx, e, s) }}, nil
+	return nil
 }
 
-// duration reads 90s, 5m, 1h30m, 7d or seconds; at least a millisecond.
-func duration(args *fasthttp.Args, name string, def time.Duration) (time.Duration, error) {
-	v := string(args.Peek(name))
-	if v == "" {
-		return def, nil
+func (s *span) parseAggregation(args *fasthttp.Args) (err error) {
+	if s.agg, err = oneOf(args, "agg", aggregations); err != nil {
+		return err
 	}
-	var d time.Duration
-	if p, err := prommodel.ParseDuration(v); err == nil {
-		d = time.Duration(p)
-	} else if s, err := strconv.ParseFloat(v, 64); err == nil && s > 0 && s < math.MaxInt64/1e9 {
-		d = time.Duration(s * 1e9)
-	} else {
-		return 0, api.BadParam(name, fmt.Errorf("%q is not a duration such as 30s, 1h or 7d", v))
+	if s.reduce, err = oneOf(args, "reduce", reductions); err != nil {
+		return err
 	}
-	if d = d.Truncate(time.Millisecond); d <= 0 {
-		return 0, api.BadParam(name, errors.New("must be at least 1ms"))
+	if !args.Has("reduce") && (s.agg == "min" || s.agg == "max") {
+		s.reduce = s.agg
 	}
-	return d, nil
+
+	s.by, err = parseGrouping(args)
+	return err
 }
 
 // instant reads RFC 3339 or seconds since 1970, in years of four digits.
@@ -122,32 +126,79 @@ func instant(v string) (time.Time, error) {
 	return t, nil
 }
 
-// history writes the response to a request for the values over a period, except for its closing brace. The windows
-// are aligned, so that repeated requests return the same ones.
+// history writes the response to a request for the values over a period. In JSON, it omits the closing brace.
 func (d *Dash) history(ctx context.Context, e *encoder, s *span) (warnings []string, err error) {
+	w, err := s.windowsAt(d.o.Clock.Now())
+	if err != nil {
+		return nil, err
+	}
 	if s.selector, err = d.selector("metric", s.metric); err != nil {
 		return nil, err
 	}
 
-	until := d.o.Clock.Now() // No window ends later.
-	if !s.end.IsZero() && s.end.Before(until) {
-		until = s.end
-	}
-	w := newWindows(calendar{s.zone, s.granularity.Milliseconds()}, until.UnixMilli(), s.points, s.open)
-
-	t := &table{byLabels: map[string]*row{}, maxBytes: d.o.MaxResponseBytes, memory: budget.Meter{Read: budget.Of(ctx)}}
-	if s.agg == "increase" {
-		d.q.Used(s.selector, query.SourceQuery)
-		warnings, err = (&increases{reader: d.r, span: s, windows: w, table: t, maxSeries: d.o.MaxSeries}).run(ctx)
-	} else {
-		warnings, err = (&evaluation{engine: d.q, span: s, windows: w, table: t, maxSeries: d.o.MaxSeries}).run(ctx)
-	}
+	res, err := d.resultOf(ctx, s.aggregation, w)
 	if err != nil {
 		return nil, err
 	}
 
+	if s.isCSV {
+		return res.warnings, e.writeCSV(res.rows, s.by, w, s.zone)
+	}
 	e.writeSpan(s)
-	return warnings, e.writeTable(t, s, w)
+	return res.warnings, e.writeResult(res, s, w)
+}
+
+// windowsAt returns the windows of a request. They are aligned, so that repeated requests return the same ones.
+func (s *span) windowsAt(now time.Time) (*windows, error) {
+	until := now // No window ends later.
+	if !s.end.IsZero() && s.end.Before(until) {
+		until = s.end
+	}
+
+	n := s.granularity.windowsIn(s.period, until.In(s.zone))
+	if n < 1 {
+		return nil, api.BadParam("period", errors.New("must not be less than the granularity"))
+	}
+	if n > maxPoints {
+		return nil, api.BadParam("granularity", fmt.Errorf("more than %d points: raise the granularity or shorten the period", maxPoints))
+	}
+	return newWindows(calendar{s.zone, s.granularity}, until.UnixMilli(), int(n), s.open), nil
+}
+
+// needsInstants reports whether the series must be combined before they are aggregated over time. The order makes no difference
+// for two minimums or two maximums, and totals have no value at an instant.
+func (a aggregation) needsInstants() bool {
+	return a.agg == "avg" || (a.agg == "min" || a.agg == "max") && a.reduce != a.agg
+}
+
+// resultOf returns the series or groups of an aggregation, and their combined values.
+func (d *Dash) resultOf(ctx context.Context, a aggregation, w *windows) (*result, error) {
+	isGrouped := a.by != nil
+	if isGrouped && a.needsInstants() {
+		return d.combineGauges(ctx, a, w)
+	}
+
+	res, err := d.evaluate(ctx, a, w)
+	if err != nil {
+		return nil, err
+	}
+
+	isCombined := len(res.rows) == 1 || len(res.combined) == 0
+	hasUnequalWeights := isGrouped && a.reduce == "avg" // The groups can have different numbers of series.
+	if !isCombined && (a.needsInstants() || hasUnequalWeights) {
+		return d.withCombined(ctx, res, a, w)
+	}
+	return res, nil
+}
+
+// withCombined computes the combined values of a result from the samples, because they do not follow from its rows.
+func (d *Dash) withCombined(ctx context.Context, res *result, a aggregation, w *windows) (*result, error) {
+	a.by = grouping{}
+	all, err := d.resultOf(ctx, a, w)
+	if err != nil {
+		return nil, err
+	}
+	return &result{rows: res.rows, combined: all.combined, warnings: slices.Concat(res.warnings, all.warnings)}, nil
 }
 
 // writeSpan opens the response, and repeats the parameters of the request.
@@ -159,13 +210,9 @@ func (e *encoder) writeSpan(s *span) {
 	e.raw(`,"reduce":`)
 	e.text(s.reduce)
 	e.raw(`,"granularity_seconds":`)
-	e.number(s.granularity.Seconds())
+	e.number(s.granularity.duration.Seconds())
 	if s.hasZone {
 		e.raw(`,"timezone":`)
 		e.text(s.zone.String())
 	}
-}
-
-func seriesLimitError(limit int) error {
-	return &model.LimitError{What: "series", Limit: int64(limit), Flag: "dashboard-max-series"}
 }

@@ -1,12 +1,15 @@
 # The parts of the OpenAPI document that only the routes of this package use.
 parameters:
-  agg: {enum: [avg, sum, min, max, rate, increase], description: How to aggregate the samples in each window}
-  granularity: {$ref: "#/components/schemas/Duration", description: Length of each window}
+  agg: {enum: [avg, sum, min, max, rate, increase], description: "How to aggregate each window; increase is the exact total of a counter, and rate is that total per second. The latest values accept only these two"}
+  by: {type: string, description: "Comma-separated labels by which the series are grouped; if empty, all series form one group"}
+  format: {enum: [json, csv], default: json, description: Format of the response}
+  granularity: {type: string, description: "Length of each window: a duration, weeks from Monday such as 1w, or calendar months or years such as 1M or 1y"}
   metrics: {type: string, description: Comma-separated metric names or selectors}
   open: {type: boolean, description: "Include the current, incomplete window"}
-  period: {$ref: "#/components/schemas/Duration", description: Length of the time range}
+  period: {type: string, description: "Length of the time range: a duration, or calendar months such as 12M"}
   reduce: {enum: [sum, avg, min, max], description: How to combine the series of a metric}
   timezone: {type: string, description: "IANA time zone in which the windows are aligned, such as Europe/Berlin; default UTC"}
+  window: {$ref: "#/components/schemas/Duration", description: "Return the increase of counters over this period, instead of their values; default 1m with agg"}
 
 schemas:
   Value:
@@ -67,7 +70,7 @@ schemas:
       metric: {type: string}
       agg: {type: string}
       reduce: {type: string}
-      granularity_seconds: {type: number}
+      granularity_seconds: {type: number, description: "For months and years, their mean length"}
       timezone: {type: string}
       data: {$ref: "#/components/schemas/Points"}
       series:

@@ -10,6 +10,11 @@ import (
 //go:embed openapi.yaml
 var definitions string
 
+const (
+	realtimeParams   = "metrics! reduce by agg window " + routing.ConsistencyParams
+	historicalParams = "metric! period granularity timezone agg reduce by end open format " + routing.ConsistencyParams
+)
+
 // Routes returns the routes of the plain JSON values. See [server.Feature].
 func (d *Dash) Routes() []routing.Route {
 	return routing.Declare(routing.Live, definitions, []routing.Route{
@@ -17,17 +22,17 @@ func (d *Dash) Routes() []routing.Route {
 			Methods: []string{"GET"}, Path: PathRealtime, AllowHEAD: true,
 			Summary: "Get the latest values as plain JSON",
 			Role:    auth.Read, Scoped: true, Group: "dashboard", Admission: routing.QueuedByHandler, NoRestart: true,
-			Params:  "metrics! reduce partial",
+			Params:  realtimeParams,
 			Content: routing.JSON, Response: routing.Schema{Name: "RealtimeValues"},
-			Handler: d.handler(d.realtime),
+			Handler: d.handler(realtimeParams, d.realtime),
 		},
 		{
 			Methods: []string{"GET"}, Path: PathHistorical, AllowHEAD: true,
 			Summary: "Get values over a time range as plain JSON",
 			Role:    auth.Read, Scoped: true, Group: "dashboard", Admission: routing.QueuedByHandler, NoRestart: true,
-			Params:  "metric! period granularity timezone agg reduce end open partial",
-			Content: routing.JSON, Response: routing.Schema{Name: "HistoricalValues"},
-			Handler: d.handler(d.historical),
+			Params:  historicalParams,
+			Content: routing.JSON, Response: routing.Schema{Name: "HistoricalValues"}, OrCSV: true,
+			Handler: d.handler(historicalParams, d.historical),
 		},
 	})
 }

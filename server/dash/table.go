@@ -1,28 +1,48 @@
 package dash
 
 import (
+	"context"
+	"errors"
+	"slices"
 	"unsafe"
 
 	prommodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // minPointBytes is the length of the shortest point in a response.
 const minPointBytes = len(`{"timestamp":"2006-01-02T15:04:05.000Z","value":0}`)
 
+const flagMaxSeries = "dashboard-max-series"
+
+func seriesLimitError(limit int) error {
+	return &model.LimitError{What: "series", Limit: int64(limit), Flag: flagMaxSeries}
+}
+
+func isSeriesLimit(err error) bool {
+	limit, ok := errors.AsType[*model.LimitError](err)
+	return ok && limit.Flag == flagMaxSeries
+}
+
 // table holds the values of series in windows.
 type table struct {
 	rows     []*row // in the order of the response
 	byLabels map[string]*row
 	points   int // of all rows
+	maxRows  int
 	maxBytes int // of the response
 	memory   budget.Meter
 }
 
-// row is a series without its metric name.
+func (d *Dash) newTable(ctx context.Context) *table {
+	return &table{byLabels: map[string]*row{}, maxRows: d.o.MaxSeries, maxBytes: d.o.MaxResponseBytes, memory: budget.Meter{Read: budget.Of(ctx)}}
+}
+
+// row is a group, or a series without its metric name.
 type row struct {
 	labels labels.Labels
 	points []point // in the order of their windows
@@ -56,6 +76,10 @@ func (t *table) rowOf(ls labels.Labels) (*row, error) {
 		return r, nil
 	}
 
+	if len(t.rows) == t.maxRows {
+		return nil, seriesLimitError(t.maxRows)
+	}
+
 	r := &row{labels: ls.Copy()}
 	t.byLabels[key] = r
 	t.rows = append(t.rows, r)
@@ -71,41 +95,27 @@ func (t *table) reserve(n int) error {
 	return t.memory.Add(n * int(unsafe.Sizeof(point{})))
 }
 
-// writeTable writes the members data, which combines all series, and series.
-func (e *encoder) writeTable(t *table, s *span, w *windows) error {
+// sort orders the rows by their labels.
+func (t *table) sort() {
+	slices.SortFunc(t.rows, func(a, b *row) int { return labels.Compare(a.labels, b.labels) })
+}
+
+// writeResult writes the members data and series.
+func (e *encoder) writeResult(res *result, s *span, w *windows) error {
 	e.raw(`,"data":`)
-	if err := e.writePoints(t.combine(s.reduce, w), s, w); err != nil {
+	if err := e.writePoints(res.combined, s, w); err != nil {
 		return err
 	}
 
 	e.raw(`,"series":`)
-	return e.list(len(t.rows), func(i int) error {
+	return e.list(len(res.rows), func(i int) error {
 		e.raw(`{"labels":`)
-		e.labels(t.rows[i].labels)
+		e.labels(res.rows[i].labels)
 		e.raw(`,"data":`)
-		err := e.writePoints(t.rows[i].points, s, w)
+		err := e.writePoints(res.rows[i].points, s, w)
 		e.raw(`}`)
 		return err
 	})
-}
-
-// combine reduces the floats of all series in each window.
-func (t *table) combine(reduction string, w *windows) (points []point) {
-	reducers := make([]reducer, w.count())
-	for _, r := range t.rows {
-		for _, p := range r.points {
-			if !p.isHistogram {
-				reducers[p.window].add(w.edges[p.window+1], p.value)
-			}
-		}
-	}
-
-	for i := range reducers {
-		if reducers[i].n > 0 {
-			points = append(points, point{window: i, value: reducers[i].value(reduction)})
-		}
-	}
-	return points
 }
 
 func (e *encoder) writePoints(points []point, s *span, w *windows) error {

@@ -44,7 +44,24 @@ func (w *windows) indexOf(t int64) int {
 // calendar places the edges of windows where the wall clock of a time zone reaches a multiple of the granularity.
 type calendar struct {
 	zone        *time.Location
-	granularity int64 // milliseconds
+	granularity length
+}
+
+// firstMonday is 1970-01-05 in Unix milliseconds.
+const firstMonday = 4 * 24 * 60 * 60 * 1000
+
+// floorWall returns the latest multiple of the granularity that is not after a wall clock time. Both are in milliseconds.
+func (c calendar) floorWall(wall int64) int64 {
+	g := c.granularity
+	switch {
+	case g.months > 0:
+		year, month, _ := time.UnixMilli(wall).UTC().Date()
+		months := floor(12*int64(year)+int64(month-time.January), int64(g.months))
+		return time.Date(0, time.January+time.Month(months), 1, 0, 0, 0, 0, time.UTC).UnixMilli()
+	case g.duration%week == 0:
+		return floor(wall-firstMonday, g.duration.Milliseconds()) + firstMonday
+	}
+	return floor(wall, g.duration.Milliseconds())
 }
 
 // floor returns the latest edge that is not after t.
@@ -55,7 +72,7 @@ type calendar struct {
 func (c calendar) floor(t int64) int64 {
 	for {
 		offset := c.offsetAt(t)
-		edge := floor(t+offset, c.granularity) - offset
+		edge := c.floorWall(t+offset) - offset
 		since, _ := time.UnixMilli(t).In(c.zone).ZoneBounds()
 		if since.IsZero() {
 			return edge
@@ -67,7 +84,7 @@ func (c calendar) floor(t int64) int64 {
 		switch {
 		case isNewTime:
 			return max(edge, change)
-		case edge >= change && c.granularity <= -shift:
+		case edge >= change && c.granularity.duration.Milliseconds() <= -shift:
 			return edge
 		}
 		t = change - 1

@@ -165,7 +165,8 @@ func TestIncreaseAtTheStartOfASeries(t *testing.T) {
 }
 
 func TestIncreaseOfDeltas(t *testing.T) {
-	for kind, want := range map[temporality.Kind][]float64{temporality.Delta: {7, 11}, temporality.Unspecified: {4, 11}, temporality.Cumulative: {1, 2}} {
+	// Unless the samples are recorded as deltas, each new start is a reset, which has the same result.
+	for _, kind := range []temporality.Kind{temporality.Delta, temporality.Unspecified, temporality.Cumulative} {
 		f := newFixture(t, nil)
 		b := &model.Batch{Series: []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", "orders")), To: 4}}, V: []float64{3, 4, 5, 6}}
 		for age := 105 * time.Minute; age > 0; age -= 30 * time.Minute {
@@ -176,7 +177,7 @@ func TestIncreaseOfDeltas(t *testing.T) {
 		_, err := f.store.Append(t.Context(), b)
 		require.NoError(t, err)
 
-		require.Equal(t, want, f.windows(t, "metric", "orders", "agg", "increase", "period", "2h").values(), "%v", kind)
+		require.Equal(t, []float64{7, 11}, f.windows(t, "metric", "orders", "agg", "increase", "period", "2h").values(), "%v", kind)
 	}
 }
 
@@ -192,16 +193,12 @@ func TestIncreaseOfNativeHistogram(t *testing.T) {
 }
 
 func TestWindowErrors(t *testing.T) {
-	f := newFixture(t, &dash.Options{MaxSeries: 2, MaxResponseBytes: 1000})
+	f := newFixture(t, &dash.Options{MaxResponseBytes: 1000})
 	f.addQuarterHours(t, noon)
-	for _, series := range []string{`wide{i="1"}`, `wide{i="2"}`, `wide{i="3"}`} {
-		f.add(t, series, time.Hour, 1, nil)
-	}
 
 	for _, c := range []struct{ metric, period, want string }{
-		{"wide", "3h", "dashboard-max-series"},
 		{"minutes_total", "2d", "1000 response bytes"},
-		{`{__name__=~"minutes.*"}`, "3h", "select only one metric"},
+		{`{__name__=~"minutes.*"}`, "3h", "same labelset"},
 	} {
 		code, body := f.get(dash.PathHistorical, "metric", c.metric, "agg", "increase", "period", c.period)
 		require.Equal(t, 422, code, body)
