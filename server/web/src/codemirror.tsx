@@ -6,11 +6,11 @@ import { EditorState, Prec } from '@codemirror/state'
 import { EditorView, keymap, placeholder } from '@codemirror/view'
 import { classHighlighter } from '@lezer/highlight'
 import { LanguageType, promQLLanguage } from '@prometheus-io/codemirror-promql/dist/esm/promql'
-import { parser } from '@prometheus-io/lezer-promql'
 import { useContext, useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { Completer } from './complete'
 import { queryPlaceholder, VariableNames, type Draft, type EditorProps } from './editorprops'
+import { dialect, parser } from './promql'
 import { useSession } from './session'
 
 const pause = 250 // ms from an edit that parses until the query runs
@@ -71,7 +71,7 @@ export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
       }, pause)
     }
     // PromQLExtension would add its linter and its HTTP client to the bundle.
-    const language = promQLLanguage(LanguageType.PromQL)
+    const language = promQLLanguage(LanguageType.PromQL).configure(dialect)
     const completer = new Completer(server, () => now.current.span(), () => variables.current)
     const view = new EditorView({
       parent: place.current ?? document.body,

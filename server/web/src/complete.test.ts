@@ -79,3 +79,8 @@ test.each(['fo|', 'up{|}', 'up{job="|"}', 'sum by (|) (up)', 'sum(up) / fo|'])('
 test('suggests operators on request', async () => {
   expect(await suggestions('sum by (job) (rate(x[1m]))|', true)).toContain('+')
 })
+
+test('exact_increase is suggested where functions are', async () => {
+  expect(await suggestions('sum(exa|')).toContain('exact_increase')
+  expect(await suggestions('up{job="exa|"}')).not.toContain('exact_increase')
+})

@@ -4,9 +4,11 @@ import { HybridComplete } from '@prometheus-io/codemirror-promql/dist/esm/comple
 import type { PrometheusClient } from '@prometheus-io/codemirror-promql/dist/esm/client'
 import { EqlRegex, EqlSingle, Neq, NeqRegex } from '@prometheus-io/lezer-promql'
 import { matcher } from './matchers'
+import { exactIncrease } from './promql'
 import type { Params, Server } from './server'
 
 const most = '100' // names that are asked for and offered
+const ownFunction: Completion = { label: exactIncrease, type: 'function', detail: 'function', info: 'Calculate the exact total of a counter in a range, without extrapolation' }
 const operators = new Map([[EqlSingle, '='], [Neq, '!='], [EqlRegex, '=~'], [NeqRegex, '!~']])
 
 /** Returns the context with underscores instead of the dots in the name at the cursor, so that the name parses. */
@@ -80,6 +82,7 @@ export class Completer {
         if (isMetric) return /^[a-z_:][\w:]*$/i.test(o.label) ? option : { ...option, apply: insertSelector }
         return labels.has(o.label) && !/^[a-z_]\w*$/i.test(o.label) ? { ...o, apply: JSON.stringify(o.label) } : o
       })
+      if (options.some(o => o.type === 'function' && o.label === 'increase')) options.push(ownFunction)
       // Without validFor the next key asks again: what came is a part of all that there is.
       return { from: from + open.length, to: to - close.length, options: [...options, ...variables] }
     } catch {

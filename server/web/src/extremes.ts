@@ -1,6 +1,6 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import { stepTimes } from './calendar'
 import { selectorsOf } from './interval'
+import { parser } from './promql'
 import { Result, type Matrix } from './result'
 import type { Server } from './server'
 

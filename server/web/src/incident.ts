@@ -1,5 +1,5 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import { seconds } from './format'
+import { parser } from './promql'
 import type { Span } from './span'
 import type { View } from './view'
 

@@ -1,6 +1,6 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import { serverNow } from './clock'
 import { matcher } from './matchers'
+import { parser } from './promql'
 import type { Labels, Matrix } from './result'
 import type { Server } from './server'
 import type { Span } from './span'

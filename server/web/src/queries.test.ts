@@ -2,7 +2,10 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { isSampled } from './band'
 import { stepTimes } from './calendar'
 import type { Subscription } from './client/connection'
+import { timedQuery } from './dashboards/totals'
 import { endedText } from './figures'
+import { seconds } from './format'
+import { prefer } from './preferences'
 import { emptyNotice, Queries, warningsOf } from './queries'
 import type { Session } from './session'
 import { anchoredEnd } from './span'
@@ -244,4 +247,40 @@ test('a polled query picks up late samples', async () => {
   on.error('too many subscriptions', true, 'limit')
   await vi.advanceTimersByTimeAsync(600_000)
   expect(queries.frame.rows[0]?.max).toBe(50)
+})
+
+/** Returns the range of a query's selector, in seconds. */
+const windowOf = (query: string): number | null => seconds(/\[(.*)\]/.exec(query)?.[1] ?? '')
+
+test('exact totals per day follow the local calendar, and end with today so far', async () => {
+  const [hour, day] = [3600, 86400]
+  const midnight = Date.parse('2026-03-31T00:00:00+02:00') / 1000
+  vi.setSystemTime(1000 * (midnight + 6 * hour + 1))
+  vi.stubGlobal('document', { documentElement: { style: {} }, hidden: false })
+  prefer({ theme: '', zone: 'Europe/Berlin' })
+  const span = { range: 4 * day, end: null }
+  const timed = [timedQuery('exact_increase(x[$__interval])', new Map(), { span, step: day, localDays: true })]
+  const { queries } = queriesWith(windowOf)
+  queries.show(['exact_increase(x[1d])'], span, day, { localDays: true, timed })
+  await vi.advanceTimersByTimeAsync(1000)
+  const first = queries.frame
+  await vi.advanceTimersByTimeAsync(5000)
+  prefer({ theme: '', zone: '' })
+
+  expect(first.rows[0]?.values).toEqual([day, day, 23 * hour, day, 6 * hour])
+  expect([first.times.at(-1), first.rows[0]?.partial]).toEqual([midnight + day, false])
+  expect(queries.frame.rows[0]?.last).toBe(6 * hour + 5)
+})
+
+test('an exact total since an anchor grows between the increments of $__range', async () => {
+  vi.stubGlobal('document', { hidden: false })
+  const from = { text: 'now/d', time: now - 40_100, range: 40_000 }
+  const span = { range: from.range, end: null, from }
+  const timed = [timedQuery('exact_increase(x[$__range])', new Map([['__range', { values: ['40000s'], shown: [] }]]), { span, step: null, localDays: false })]
+  const { queries } = queriesWith(windowOf)
+  queries.show(['exact_increase(x[40000s])'], { range: 120, end: null }, 120, { instant: true, until: from.time + from.range, timed })
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(queries.frame.rows[0]?.last).toBe(40_099)
+  await vi.advanceTimersByTimeAsync(5000)
+  expect(queries.frame.rows[0]?.last).toBe(40_104)
 })

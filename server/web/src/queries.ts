@@ -15,9 +15,17 @@ import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
 import { spanStart, stepOf, type Span } from './span'
 
+/** A query whose windows depend on the time. */
+export interface TimedQuery {
+  /** Returns its text. isLatest is set for the value at the end of the time range. */
+  at: (t: number, isLatest: boolean) => string
+  adjacent: boolean // each window starts at the previous step
+}
+
 /** One query, and how it fares. */
 export interface Pane {
   query: string
+  timed?: TimedQuery | undefined // replaces query in requests
   unit: Unit
   key: string // of all that its result depends on
   result: Result
@@ -62,6 +70,14 @@ const valuesOf = (data: Instant, result: Result): [Series, Sample][] => data.res
   ? [[result.intern({}), data.result[1]]]
   : data.result.map(s => [result.intern(s.metric), (s.value ?? s.histogram)?.[1] ?? 'NaN'])
 
+/** Divides steps among range queries. Only the first step of a run can have a window of another length. */
+function requestsFor({ query, timed, result }: Pane, times: number[]): { query: string, run: number[] }[] {
+  return runsOf(times, result.step).flatMap(run => {
+    const [first = query, others = first] = timed ? run.slice(0, 2).map(t => timed.at(t, false)) : []
+    return first === others ? [{ query: first, run }] : [{ query: first, run: run.slice(0, 1) }, { query: others, run: run.slice(1) }]
+  })
+}
+
 /** How a view uses its results. */
 export interface Options {
   extremes?: boolean // load the minimum and maximum of plain selectors if steps can skip samples
@@ -69,6 +85,7 @@ export interface Options {
   localDays?: boolean // steps of whole days end at midnight in the selected time zone
   instant?: boolean // omit series that have ended
   until?: number | null // a live span is loaded like a fixed one that ends exactly at this time; see anchoredEnd
+  timed?: (TimedQuery | undefined)[] // for each query; the latest value of a live view is then polled
 }
 
 const leastWait = 5 // seconds between two requests for what is not pushed
@@ -135,9 +152,9 @@ export class Queries {
     this.step = step
     const old = this.panes
     this.panes = queries.map((query, i) => {
-      const key = JSON.stringify([query, span.from ? [span.from.time] : span.range, this.span.end, step, this.options, this.server.ruleView])
+      const key = JSON.stringify([query, span.from ? [span.from.time] : span.range, this.span.end, step, { ...this.options, timed: undefined }, this.server.ruleView])
       const kept = old[i]
-      return kept?.key === key ? kept : this.start(query, key)
+      return kept?.key === key ? kept : this.start(query, key, options.timed?.[i])
     })
     for (const p of old) if (!this.panes.includes(p)) p.stop()
     if (old.length !== this.panes.length || old.some((p, i) => p !== this.panes[i])) this.draw()
@@ -163,9 +180,10 @@ export class Queries {
     return this.frame.rows.length === 0 ? undefined : this.frame.times.at(-1)
   }
 
-  private start(query: string, key: string): Pane {
-    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], liveWarnings: [], watch: null, asked: Date.now(), took: null, stop: () => undefined }
+  private start(query: string, key: string, timed?: TimedQuery): Pane {
+    const pane: Pane = { query, timed, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], liveWarnings: [], watch: null, asked: Date.now(), took: null, stop: () => undefined }
     if (query.trim() === '') return pane
+    pane.result.adjacent = timed?.adjacent ?? false
     askUnits(this.server, query, this.session.units).then(more => {
       if (!more) return
       pane.unit = unitOf(query, this.session.units)
@@ -249,8 +267,8 @@ export class Queries {
     const version = result.nextVersion()
     const isWholeRange = from <= spanStart(this.span, to)
     try {
-      const responses = await Promise.all(runsOf(times, result.step).map(run =>
-        this.server.answer('query_range', { query: pane.query, start: String(run[0]), end: String(run.at(-1)), step: String(result.step) }, signal, true)))
+      const responses = await Promise.all(requestsFor(pane, times).map(({ query, run }) =>
+        this.server.answer('query_range', { query, start: String(run[0]), end: String(run.at(-1)), step: String(result.step) }, signal, true)))
       const warnings = responses.flatMap(r => [...r.warnings ?? [], ...r.infos ?? []])
       pane.warnings = [...new Set([...isWholeRange ? [] : pane.warnings, ...warnings])]
       result.putMatrix(times, { result: responses.flatMap(r => (r.data as Matrix).result) }, version)
@@ -287,14 +305,16 @@ export class Queries {
     const { result } = pane
     const { range, end } = this.span
     const coarse = end !== null || result.step > maxFreshStep
+    const follows = pane.timed !== undefined && coarse && (end === null || Boolean(this.options.until))
     if (!coarse) await sleep(1000 * minWarningsInterval, signal) // the history has the current warnings
     for (let round = 0; !signal.aborted; round++) {
       const begun = performance.now()
       const now = Math.floor(serverNow()) - 1
-      const at = this.options.until ?? (end === null || end > now && end - range < now ? now : end) // a fixed range can end in the future
-      if (end !== null && this.isStep(at)) return
+      const last = this.options.until ?? (end === null || end > now && end - range < now ? now : end) // a fixed range can end in the future
+      const at = follows ? Math.max(last, now) : last
+      if (end !== null && !follows && this.isStep(at)) return
       try {
-        const answer = await this.server.answer('query', { query: pane.query, time: String(at), ...!coarse && { limit: '1' } }, signal, true)
+        const answer = await this.server.answer('query', { query: pane.timed?.at(at, true) ?? pane.query, time: String(at), ...!coarse && { limit: '1' } }, signal, true)
         const data = answer.data as Instant
         pane.instantWarnings = [...answer.warnings ?? [], ...answer.infos ?? []].filter(w => w !== truncationWarning)
         if (coarse && !this.isStep(at)) result.putLatest(at, valuesOf(data, result))
@@ -303,21 +323,21 @@ export class Queries {
         if (coarse) pane.instantWarnings = [`Failed to load the latest value: ${errorMessage(e)}`]
       }
       if (coarse || pane.instantWarnings.length > 0) this.draw()
-      if (end !== null) return
+      if (end !== null && !follows) return
       // Viewers share the evaluation of a live query, but not these requests, so they are as rare as possible.
       const interval = coarse ? maxFreshStep : pane.instantWarnings.length > 0 ? minWarningsInterval : Math.min(minWarningsInterval * 2 ** round, maxWarningsInterval)
-      await rest(interval, begun, signal)
+      await rest(follows ? leastWait : interval, begun, signal)
     }
   }
 
   /** Evaluates a live query at the current time while it has no series, so that a new metric appears before the next step. */
-  private async watchEmpty({ query, result }: Pane, signal: AbortSignal): Promise<void> {
+  private async watchEmpty({ query, timed, result }: Pane, signal: AbortSignal): Promise<void> {
     for (const pause of emptyPauses) {
       await sleep(1000 * pause, signal)
       if (signal.aborted || result.series.size > 0) return
       const at = Math.floor(serverNow())
       if (this.isStep(at)) continue
-      const response = await this.server.answer('query', { query, time: String(at) }, signal, true).catch(() => null)
+      const response = await this.server.answer('query', { query: timed?.at(at, true) ?? query, time: String(at) }, signal, true).catch(() => null)
       if (!response) return // the live query reports errors
       const values = valuesOf(response.data as Instant, result)
       if (values.length === 0) continue

@@ -12,6 +12,7 @@ export class Result extends Steps {
   latest: number | null = null // time of the result of putLatest
   now = Infinity // later steps were in the future when they were requested
   extremes: { low: Result, high: Result } | null = null // per step, without metric names; see extremes.ts
+  adjacent = false // the latest result covers only the time since the last step
   dense = false // some series have more samples than steps
 
   constructor(step: number, most = maxSeries, pinned?: (labels: Labels) => boolean) {
@@ -116,14 +117,16 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
   // The latest results share one more point, at the time of the oldest of them.
   const latest = Math.min(...results.flatMap(r => r?.latest ?? []))
   const partial = latest <= end && latest > (steps.at(-1) ?? start)
-  const times = partial ? [...steps, latest] : steps
+  // The total of an incomplete step is drawn where that step will end, like those of the other steps.
+  const openEnd = partial && results.every(r => r?.adjacent ?? true) ? stepTimes(latest, latest + 2 * step, step, localDays)[0] : undefined
+  const times = partial ? [...steps, openEnd ?? latest] : steps
   const histograms: Bucket[][] = results.some(r => r?.histograms) ? times.map(() => []) : []
   const rows = results.flatMap((r, query) => {
     if (!r) return []
     const found = new Map<string, Row>()
     const rowOf = (labels: Labels, key = keyOf(labels)): Row => {
       let row = found.get(key)
-      if (!row) found.set(key, row = { id: `${query}${key}`, query, unit: unit(labels, query), labels, values: new Array<number | null>(times.length).fill(null), dense: r.dense, atStart: times[0] === start, partial, last: null, min: null, max: null, avg: null })
+      if (!row) found.set(key, row = { id: `${query}${key}`, query, unit: unit(labels, query), labels, values: new Array<number | null>(times.length).fill(null), dense: r.dense, atStart: times[0] === start, partial: partial && openEnd === undefined, last: null, min: null, max: null, avg: null })
       return row
     }
     const own = partial ? [...steps, r.latest ?? latest] : steps
@@ -140,7 +143,7 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
     return [...found.values()]
   })
   rows.forEach(summarize)
-  return { start, end, step, times, rows, histograms }
+  return { start, end: Math.max(end, openEnd ?? end), step, times, rows, histograms }
 }
 
 /** Sets the minimum, maximum and average value of a row. The minimum and maximum include its band. */

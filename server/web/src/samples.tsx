@@ -1,7 +1,7 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import type { JSX } from 'preact'
 import { plural, shifted } from './format'
 import { PollStatus, useInstantQuery, type InstantQuery } from './polled'
+import { parser } from './promql'
 import { keyOf, type Labels } from './result'
 import { truncationWarning } from './server'
 import { Name } from './tables'

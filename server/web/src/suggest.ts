@@ -1,7 +1,7 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import { loosely, matcher } from './matchers'
 import { duration, seconds, type Unit } from './format'
 import { detectIn } from './interval'
+import { parser } from './promql'
 import type { Labels } from './result'
 import type { Server } from './server'
 import type { Span } from './span'
@@ -78,7 +78,7 @@ function distance(a: string, b: string): number {
 
 type Node = ReturnType<typeof parser.parse>['topNode']
 
-const keeps = /^(sum|avg|min|max|topk|bottomk|quantile|stddev|(avg|min|max|sum|last|first|quantile|stddev)_over_time|increase|delta|idelta|abs|round|ceil|floor|sort|sort_desc|clamp|clamp_min|clamp_max|label_replace|label_join)$/
+const keeps = /^(sum|avg|min|max|topk|bottomk|quantile|stddev|(avg|min|max|sum|last|first|quantile|stddev)_over_time|increase|exact_increase|delta|idelta|abs|round|ceil|floor|sort|sort_desc|clamp|clamp_min|clamp_max|label_replace|label_join)$/
 const divides = /^(rate|irate|deriv)$/
 
 /** The units from the metadata of metrics whose names have none. The unit is '' if the metadata has none either. */

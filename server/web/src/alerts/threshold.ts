@@ -1,5 +1,5 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import type { Unit } from '../format'
+import { parser } from '../promql'
 import { unitOf } from '../suggest'
 
 type Node = ReturnType<typeof parser.parse>['topNode']

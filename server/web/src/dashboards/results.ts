@@ -8,6 +8,7 @@ import type { Panel } from './model'
 import { useNow } from './now'
 import { useScrapeInterval, type Board } from './scrape'
 import { timingOf } from './timing'
+import { timedQuery } from './totals'
 import { queryOf, withTimes, type Scope } from './variables'
 
 /** Reports whether a panel loads only the values at the end of the time range. */
@@ -35,7 +36,9 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   const now = isInstant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))
   const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step * (panel.stepFactor ?? 1) // a long window moves slowly
-  const options = { until: anchoredEnd(span, templates), instant: now, localDays: drawsBars(panel), statistics: !now && showsStatistics(panel), extremes: !now && (panel.type === 'graph' && !panel.stack && (panel.draw ?? 'lines') === 'lines' && every > maxStepWithoutBand || showsExtremes(panel)) }
+  const points = { span, step: !now && every === step ? step : null, localDays: drawsBars(panel) }
+  const timed = (panel.queries ?? []).map(q => timedQuery(q.expr, scope, points))
+  const options = { timed, until: anchoredEnd(span, templates), instant: now, localDays: drawsBars(panel), statistics: !now && showsStatistics(panel), extremes: !now && (panel.type === 'graph' && !panel.stack && (panel.draw ?? 'lines') === 'lines' && every > maxStepWithoutBand || showsExtremes(panel)) }
   useLayoutEffect(() => {
     if (active) queries.show(exprs, now ? { range: every, end: span.end } : span, every, options)
     else queries.show([], span, every)

@@ -1,5 +1,5 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import { matcher } from '../matchers'
+import { parser } from '../promql'
 
 const string = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|`[^`]*`/.source
 /** Matches strings and comments, so that they are skipped, and selectors with braces. Variables can occur anywhere. */

@@ -1,5 +1,5 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import { seconds } from '../format'
+import { parser } from '../promql'
 import type { Server } from '../server'
 
 /** The overview runs a query automatically only if it selects at most this many series. */
