@@ -23,15 +23,15 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// counterSample has times in minutes after deltaEpoch. A start of 0 is none.
-type counterSample struct {
+// minuteSample has times in minutes after deltaEpoch. A start of 0 is none.
+type minuteSample struct {
 	minute, start int64
 	value         float64
 	kind          temporality.Kind
 }
 
 // counterBatch returns the samples of a series as floats, or as native histograms with those counts.
-func counterBatch(ls labels.Labels, asHistograms bool, samples ...counterSample) *model.Batch {
+func counterBatch(ls labels.Labels, asHistograms bool, samples ...minuteSample) *model.Batch {
 	b := &model.Batch{}
 	for _, s := range samples {
 		t := deltaEpoch + s.minute*minuteMs
@@ -77,25 +77,25 @@ func TestExactIncreaseRules(t *testing.T) {
 	stale := math.Float64frombits(value.StaleNaN)
 	const plain, delta = temporality.Cumulative, temporality.Delta
 	for name, c := range map[string]struct {
-		samples []counterSample
+		samples []minuteSample
 		want    map[int64]float64 // by the end of a window of ten minutes
 	}{
-		"no start":                {[]counterSample{{5, 0, 100, plain}, {15, 0, 103, plain}}, map[int64]float64{20: 3}},
-		"recent start":            {[]counterSample{{5, 4, 7, plain}, {15, 4, 9, plain}}, map[int64]float64{10: 7, 20: 2}},
-		"start before the window": {[]counterSample{{5, -300, 7, plain}}, map[int64]float64{10: 7}},
-		"old start":               {[]counterSample{{5, -90 * day, 1e6, plain}, {15, -90 * day, 1e6 + 2, plain}}, map[int64]float64{20: 2}},
-		"unknown start":           {[]counterSample{{5, 5, 1e6, plain}, {15, 5, 1e6 + 2, plain}}, map[int64]float64{20: 2}},
-		"clock ahead":             {[]counterSample{{5, 7, 3, plain}, {6, 7, 3, plain}, {8, 7, 4, plain}, {15, 16, 9, plain}}, map[int64]float64{10: 4, 20: 9}},
-		"start counted earlier":   {[]counterSample{{-200, -201, 50, plain}, {5, -201, 53, plain}}, map[int64]float64{10: 3}},
-		"new start, higher value": {[]counterSample{{-1, -9, 7, plain}, {5, 2, 20, plain}}, map[int64]float64{10: 20}},
-		"starts are now sent":     {[]counterSample{{5, 0, 100, plain}, {15, -60, 103, plain}}, map[int64]float64{20: 3}},
-		"decrease":                {[]counterSample{{-1, 0, 100, plain}, {5, 0, 4, plain}, {10, 0, 6, plain}}, map[int64]float64{10: 6}},
-		"staleness marker":        {[]counterSample{{-7, 0, 100, plain}, {-1, 0, stale, plain}, {25, 0, 108, plain}}, map[int64]float64{30: 8}},
-		"gap of a week":           {[]counterSample{{-7 * day, 0, 100, plain}, {25, 0, 108, plain}}, map[int64]float64{30: 8}},
-		"gap of a month":          {[]counterSample{{-30 * day, 0, 100, plain}, {25, 0, 1e6, plain}}, map[int64]float64{}},
-		"deltas":                  {[]counterSample{{5, -90 * day, 3, delta}, {6, 5, 4, delta}, {25, 24, 1, delta}}, map[int64]float64{10: 7, 30: 1}},
-		"deltas, then a counter":  {[]counterSample{{5, 4, 3, delta}, {15, 6, 4, plain}, {25, 6, 5, plain}}, map[int64]float64{10: 3, 20: 4, 30: 1}},
-		"counter includes deltas": {[]counterSample{{5, 4, 3, delta}, {15, 1, 40, plain}, {25, 1, 41, plain}}, map[int64]float64{10: 3, 30: 1}},
+		"no start":                {[]minuteSample{{5, 0, 100, plain}, {15, 0, 103, plain}}, map[int64]float64{20: 3}},
+		"recent start":            {[]minuteSample{{5, 4, 7, plain}, {15, 4, 9, plain}}, map[int64]float64{10: 7, 20: 2}},
+		"start before the window": {[]minuteSample{{5, -300, 7, plain}}, map[int64]float64{10: 7}},
+		"old start":               {[]minuteSample{{5, -90 * day, 1e6, plain}, {15, -90 * day, 1e6 + 2, plain}}, map[int64]float64{20: 2}},
+		"unknown start":           {[]minuteSample{{5, 5, 1e6, plain}, {15, 5, 1e6 + 2, plain}}, map[int64]float64{20: 2}},
+		"clock ahead":             {[]minuteSample{{5, 7, 3, plain}, {6, 7, 3, plain}, {8, 7, 4, plain}, {15, 16, 9, plain}}, map[int64]float64{10: 4, 20: 9}},
+		"start counted earlier":   {[]minuteSample{{-200, -201, 50, plain}, {5, -201, 53, plain}}, map[int64]float64{10: 3}},
+		"new start, higher value": {[]minuteSample{{-1, -9, 7, plain}, {5, 2, 20, plain}}, map[int64]float64{10: 20}},
+		"starts are now sent":     {[]minuteSample{{5, 0, 100, plain}, {15, -60, 103, plain}}, map[int64]float64{20: 3}},
+		"decrease":                {[]minuteSample{{-1, 0, 100, plain}, {5, 0, 4, plain}, {10, 0, 6, plain}}, map[int64]float64{10: 6}},
+		"staleness marker":        {[]minuteSample{{-7, 0, 100, plain}, {-1, 0, stale, plain}, {25, 0, 108, plain}}, map[int64]float64{30: 8}},
+		"gap of a week":           {[]minuteSample{{-7 * day, 0, 100, plain}, {25, 0, 108, plain}}, map[int64]float64{30: 8}},
+		"gap of a month":          {[]minuteSample{{-30 * day, 0, 100, plain}, {25, 0, 1e6, plain}}, map[int64]float64{}},
+		"deltas":                  {[]minuteSample{{5, -90 * day, 3, delta}, {6, 5, 4, delta}, {25, 24, 1, delta}}, map[int64]float64{10: 7, 30: 1}},
+		"deltas, then a counter":  {[]minuteSample{{5, 4, 3, delta}, {15, 6, 4, plain}, {25, 6, 5, plain}}, map[int64]float64{10: 3, 20: 4, 30: 1}},
+		"counter includes deltas": {[]minuteSample{{5, 4, 3, delta}, {15, 1, 40, plain}, {25, 1, 41, plain}}, map[int64]float64{10: 3, 30: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := querytest.New()
@@ -126,13 +126,13 @@ const ledgerMinutes = 4 * 24 * 60
 func writeShop(t *testing.T, db *engine.DB) (ledger []float64) {
 	r := rand.New(rand.NewPCG(*firstSeed, 7))
 	ledger = make([]float64, ledgerMinutes+1)
-	write := func(ls labels.Labels, samples []counterSample) {
+	write := func(ls labels.Labels, samples []minuteSample) {
 		res, err := db.Append(t.Context(), counterBatch(ls, false, samples...))
 		require.NoError(t, err)
 		require.NoError(t, res.Err())
 	}
-	run := func(from, to int64, declaresStart bool) (samples []counterSample) {
-		s := counterSample{minute: from, start: from, kind: temporality.Cumulative}
+	run := func(from, to int64, declaresStart bool) (samples []minuteSample) {
+		s := minuteSample{minute: from, start: from, kind: temporality.Cumulative}
 		if !declaresStart {
 			s.start = 0
 			samples = append(samples, s)
@@ -140,7 +140,7 @@ func writeShop(t *testing.T, db *engine.DB) (ledger []float64) {
 
 		for s.minute++; s.minute <= to; s.minute++ {
 			if declaresStart && r.IntN(300) == 0 {
-				s = counterSample{minute: s.minute, start: s.minute, kind: s.kind}
+				s = minuteSample{minute: s.minute, start: s.minute, kind: s.kind}
 				continue
 			}
 			if r.IntN(500) == 0 {
@@ -244,10 +244,10 @@ func TestCacheFollowsTheSampleBeforeTheWindow(t *testing.T) {
 	s := newDeltaStore(t)
 	e := newEngine(t, s.db, &query.Options{CacheBytes: 1 << 20})
 	ls := labels.FromStrings("__name__", "late_total")
-	s.append(counterBatch(ls, false, counterSample{minute: 2005, value: 100}, counterSample{minute: 2015, value: 101}))
+	s.append(counterBatch(ls, false, minuteSample{minute: 2005, value: 100}, minuteSample{minute: 2015, value: 101}))
 	require.Equal(t, map[int64]float64{2020: 1}, totalsOf(t, e, "exact_increase(late_total[10m])", 2010, 2020, 10))
 
-	s.append(counterBatch(ls, false, counterSample{minute: 5, value: 60}))
+	s.append(counterBatch(ls, false, minuteSample{minute: 5, value: 60}))
 	require.Equal(t, map[int64]float64{2010: 40, 2020: 1}, totalsOf(t, e, "exact_increase(late_total[10m])", 2010, 2020, 10))
 }
 
