@@ -48,7 +48,7 @@ func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []str
 			ErrIdentity, b.opts.Dir, at)
 	}
 	resp, err := b.requestAdmission(ctx, me, at)
-	if errors.Is(err, ErrIdentity) || errors.Is(err, errAddShards) {
+	if errors.Is(err, ErrIdentity) || errors.Is(err, errAdoptShards) {
 		return nil, err
 	}
 	if errors.Is(err, rpc.ErrDown) {

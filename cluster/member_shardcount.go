@@ -9,11 +9,11 @@ import (
 )
 
 // With Options.AutoShards, a new data directory starts with the engine's default number of shards, like that of an
-// older version. It gets more only while it is empty:
+// older version. That number changes only while the directory is empty:
 //
 //  1. At a bootstrap, if every founding node has that option. Each reports the number that it prefers, and all use the
 //     highest. The bootstrap waits until all have the same number, as it does without the option.
-//  2. Before a join, if the cluster was created with more.
+//  2. Before a join, if the cluster was created with more, or still has fewer.
 
 // preferredShards returns the number of shards with which this node would bootstrap a cluster, or 0 if the number in its
 // data directory is fixed.
@@ -43,7 +43,7 @@ func (b *bootstrap) mayStillAgree(peer *helloAnswer) bool {
 	return peer.PreferredShards > 0 && b.storage.preferredShards() > 0 && peer.PairLabel == b.storage.replicas.PairLabel()
 }
 
-// adoptClusterShards adds the shards with which the cluster of a member was created.
+// adoptClusterShards gives the empty data directory the number of shards with which the cluster of a member was created.
 func (b *bootstrap) adoptClusterShards(member *helloAnswer) error {
 	if b.storage.preferredShards() == 0 {
 		return nil
@@ -51,15 +51,22 @@ func (b *bootstrap) adoptClusterShards(member *helloAnswer) error {
 	if member.Cluster == "" {
 		return errForming
 	}
-	return b.addShards(member.BaseShards)
+
+	if b.storage.replicas.Len() <= max(member.BaseShards, member.shards()) {
+		return b.addShards(member.BaseShards)
+	}
+	if err := b.storage.replicas.LowerBaseShards(member.BaseShards); err != nil {
+		return fmt.Errorf("%w: %w", errAdoptShards, err)
+	}
+	return nil
 }
 
-var errAddShards = errors.New("failed to add shards to the new data directory")
+var errAdoptShards = errors.New("failed to change the number of shards of the new data directory")
 
 // addShards gives the empty data directory at least count shards.
 func (b *bootstrap) addShards(count int) error {
 	if err := b.storage.replicas.RaiseBaseShards(count); err != nil {
-		return fmt.Errorf("%w: %w", errAddShards, err)
+		return fmt.Errorf("%w: %w", errAdoptShards, err)
 	}
 	return nil
 }

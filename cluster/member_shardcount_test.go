@@ -56,6 +56,34 @@ func TestAutoShards(t *testing.T) {
 	}
 }
 
+//tier:long
+func TestJoiningNodeAdoptsFewerShards(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.engine = func(_ string, o *engine.Options) { o.Shards = 1 }
+		c.startAll()
+		c.mustWrite("n1", 0, 10)
+
+		c.engine = func(_ string, o *engine.Options) { o.Shards = 8 }
+		c.adjust = func(o *Options) { o.AutoShards = true }
+		c.stop("n2")
+		c.loseFolder("n2")
+		c.start("n2")
+		c.join("n4", "n1")
+		c.mustWrite("n4", 10, 10)
+		c.await("the replicas of n2", func() error { return c.members("n1") })
+
+		c.stop("n2")
+		c.start("n2")
+		c.settle()
+		c.checkAll()
+		for name, m := range c.nodes {
+			require.Equal(t, 1, m.node.replicas.Len(), name)
+			require.Less(t, m.node.replicas.Level(), engine.LevelSplits, name)
+		}
+	})
+}
+
 func TestStatusReportsDueSplit(t *testing.T) {
 	t.Parallel()
 	require.Zero(t, recommendedShards(&engine.SplitStatus{Shards: 8, Target: 16}, 6))

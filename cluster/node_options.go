@@ -40,7 +40,7 @@ type Options struct {
 	HTTP     string // client address of this node; used only in the status
 	Dir      string // the engine's data directory, which also stores the node's identity
 
-	// AutoShards lets the node add shards to a new data directory: it joins with the number of the cluster, and bootstraps
+	// AutoShards lets the node choose the shards of a new data directory: it joins with the number of the cluster, and bootstraps
 	// with placement.DefaultShards if all Peers have this option.
 	AutoShards bool
 	// ExpectedNodes is the size of the cluster for AutoShards, if more nodes than Peers will join.

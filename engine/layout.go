@@ -2,9 +2,14 @@ package engine
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // shards returns the open shards. The list only grows, and the returned slice never changes.
@@ -38,6 +43,32 @@ func (r *Replicas) AdoptLayout(l model.Layout) error {
 // RaiseBaseShards changes an empty data directory as if it had been created with count shards. It has no effect if the
 // directory has that many already. Only a Committer that has not started yet may call it.
 func (r *Replicas) RaiseBaseShards(count int) error { return r.db.set.RaiseBase(count) }
+
+// LowerBaseShards is like RaiseBaseShards, for a count from 1 to the current number of shards.
+func (r *Replicas) LowerBaseShards(count int) error {
+	if count < 1 || count > r.Len() {
+		return fmt.Errorf("%w: %d is not between 1 and the current %d", ErrBadSplit, count, r.Len())
+	}
+
+	// Another number of shards would lose these samples, or place their series in the wrong shard.
+	hasData := func(s *shard.Shard) bool { return s.Manifest().Applied > 0 || r.db.log.Last(wal.StreamID(s.ID())) > 0 }
+	if slices.ContainsFunc(r.db.shards(), hasData) {
+		return fmt.Errorf("%w: the data directory is not empty", ErrBadSplit)
+	}
+	return r.db.set.LowerBase(count, r.db.removeShard)
+}
+
+// removeShard closes an empty shard and deletes its directories.
+func (db *DB) removeShard(s *shard.Shard) error {
+	errs := []error{s.Close()}
+	o := db.opts.dirs().ShardDirs(db.dir, s.ID())
+	for _, dir := range []string{o.Dir, o.WarmDir, o.ColdDir} {
+		if dir != "" {
+			errs = append(errs, vfs.RemoveAll(o.FS, dir))
+		}
+	}
+	return errors.Join(errs...)
+}
 
 // Behind reports whether the replica lacks a split that a layout includes.
 func (r *Replica) Behind(l model.Layout) bool {

@@ -78,7 +78,7 @@ func (s *Set) WriteFormat(l model.Layout, level int) error {
 	return datadir.Format{Layout: l, PairLabel: s.PairLabel, Level: level}.Write(s.opts.FS, s.opts.Dir)
 }
 
-// All returns the open shards. The list only grows, and the returned slice never changes.
+// All returns the open shards. Except for LowerBase, the list only grows, and the returned slice never changes.
 func (s *Set) All() []*shard.Shard {
 	if list := s.list.Load(); list != nil {
 		return *list
@@ -125,6 +125,33 @@ func (s *Set) Grow(count int) error { return s.grow(count, false) }
 
 // RaiseBase is like Grow, but records that the directory was created with count shards. It must have no data.
 func (s *Set) RaiseBase(count int) error { return s.grow(count, true) }
+
+// LowerBase keeps only the first count shards, and records that the directory was created with that many. It must have no data.
+// remove closes one of the other shards and deletes its files.
+func (s *Set) LowerBase(count int, remove func(*shard.Shard) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return model.ErrClosed
+	}
+
+	all := s.All()
+	s.Base = count
+	s.Publish(slices.Clone(all[:count]))
+
+	// After a crash before FORMAT is written, the next start creates the missing shards again.
+	var errs []error
+	for _, x := range all[count:] {
+		errs = append(errs, remove(x))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return s.opts.Stop(err)
+	}
+	if err := s.WriteFormat(s.LayoutOf(count), s.Level()); err != nil {
+		return s.opts.Stop(err)
+	}
+	return nil
+}
 
 func (s *Set) grow(count int, asBase bool) error {
 	if count <= len(s.All()) {
