@@ -46,8 +46,8 @@ type splitCommand struct {
 func newClusterSplit() *cobra.Command {
 	c := &splitCommand{}
 	cmd := &cobra.Command{
-		Use: "split", Short: "Double the number of shards of a running cluster or standalone server",
-		Long: `Show the plan for doubling the number of shards, run it after confirmation, and follow its progress.
+		Use: "split", Short: "Increase the number of shards of a running cluster or standalone server",
+		Long: `Show the plan for doubling the number of shards, or for reaching --target. Run it after confirmation, and follow its progress.
 Reads and writes continue. A split cannot be undone.
 
 The servers run the split, so it continues if you interrupt this command or a node restarts.
@@ -106,8 +106,8 @@ func (c *splitCommand) run(cmd *cobra.Command) error {
 		return c.follow(ctx, w, p, target)
 	case target < status.Shards || target > placement.MaxShards:
 		return fmt.Errorf("%w: %d is not between the current %d shards and the maximum of %d", errSplitTarget, target, status.Shards, placement.MaxShards)
-	case target > status.Doubled:
-		return fmt.Errorf("%w: one split can increase the %d shards to at most %d; run it with --target %[3]d, and then split again to reach %d", errSplitTarget, status.Shards, status.Doubled, target)
+	case target > admin.MaxSplitTarget(status):
+		return fmt.Errorf("%w: one split can increase the %d shards to at most %d; run it with --target %[3]d, and then split again to reach %d", errSplitTarget, status.Shards, admin.MaxSplitTarget(status), target)
 	case target == status.Shards:
 		_, err = fmt.Fprintf(w, "There are already %d shards; nothing to split.\n", target)
 		return err
@@ -198,7 +198,7 @@ func writeSplitPlan(w io.Writer, p *admin.SplitPlan, target int) error {
 	if clustered {
 		where = " per node"
 	}
-	fmt.Fprintf(w, "Split %d shards into %d:\n\n", status.Shards, status.Shards+len(splits))
+	fmt.Fprintf(w, "Split %d shards into %d:\n\n", status.Shards, target)
 	var largest, tiered int64
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "SHARD\tBECOMES\tSIZE\tNODES")
@@ -209,12 +209,20 @@ func writeSplitPlan(w io.Writer, p *admin.SplitPlan, target int) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
+
+	// A shard that splits into more than two keeps its blocks until the last of them has its own copy.
+	extraBytes := largest / 2
+	if target > status.Doubled {
+		fmt.Fprintf(w, "\nThe resulting shards then split in the same way, until there are %d.\n", target)
+		extraBytes = largest
+	}
+
 	fmt.Fprintf(w, `
 - Shards split one at a time. Reads and writes continue, but writes wait briefly during each split.
 - A split cannot be undone. Afterwards, versions without feature level %d cannot open the data.
 - Both halves share their blocks until compaction has rewritten them in the background. This temporarily
   requires about % .1f more disk space%s.
-`, engine.LevelSplits, decor.SizeB1024(largest/2), where)
+`, engine.LevelSplits, decor.SizeB1024(extraBytes), where)
 	if tiered > 0 {
 		fmt.Fprintf(w, "- % .1f in the object-store tier will be rewritten in the background.\n", decor.SizeB1024(tiered))
 	}

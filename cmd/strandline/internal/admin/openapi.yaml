@@ -15,5 +15,5 @@ parameters:
   rules: {type: string, description: "Retention rules as a YAML list, or [] for none; if omitted, the configured rules"}
   config: {type: string, description: "YAML with only the keys retention, retention-rules and retention-bytes, evaluated as a replacement of the server's configuration file"}
   shard: {type: integer, description: Shard number}
-  target: {type: integer, description: "Number of shards after the split; at most status.doubled of the split plan"}
+  target: {type: integer, description: "Number of shards after the split; at most 32, or status.doubled of the split plan if that is higher"}
   to: {type: string, description: "Node that receives the replica, or that replaces the node"}

@@ -131,7 +131,14 @@ func (s *Service) splitStatus(ctx context.Context) (engine.SplitStatus, *cluster
 	return *all.Split, &all, nil
 }
 
-// startSplit is idempotent. A split cannot be undone, so one request doubles the shards at most once.
+// smallShardCount is the number of shards that one split can always reach, so that a store can outgrow a single shard.
+const smallShardCount = 32
+
+// MaxSplitTarget returns the highest number of shards that one split can reach. A split cannot be undone, so this limits the
+// effect of a typo.
+func MaxSplitTarget(status engine.SplitStatus) int { return max(status.Doubled, smallShardCount) }
+
+// startSplit is idempotent.
 func (s *Service) startSplit(ctx context.Context, p api.Params) (any, error) {
 	target, err := strconv.Atoi(p.Get("target"))
 	if err != nil {
@@ -141,8 +148,9 @@ func (s *Service) startSplit(ctx context.Context, p api.Params) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if target > status.Doubled {
-		err = fmt.Errorf("%w: there are %d shards, and one split can increase them to at most %d, not %d", engine.ErrBadSplit, status.Shards, status.Doubled, target)
+
+	if limit := MaxSplitTarget(status); target > limit {
+		err = fmt.Errorf("%w: there are %d shards, and one split can increase them to at most %d, not %d", engine.ErrBadSplit, status.Shards, limit, target)
 	} else {
 		err = s.DB.Split(ctx, target)
 	}
