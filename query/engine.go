@@ -17,7 +17,6 @@ import (
 	"github.com/strandline-db/strandline/query/internal/fragment"
 	"github.com/strandline-db/strandline/query/internal/promstorage"
 	"github.com/strandline-db/strandline/query/internal/pushdown"
-	"github.com/strandline-db/strandline/query/internal/pushgateway"
 	"github.com/strandline-db/strandline/query/internal/syntax"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -74,7 +73,7 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 	e.executor = execute.New(execute.Options{MaxSamples: opts.MaxSamples, Timeout: opts.Timeout, DelayedNameRemoval: opts.DelayedNameRemoval, Logger: opts.Logger})
 	e.cluster = &pushdown.Coordinator{Cluster: scatterer, Parser: e.statements, Executor: e.executor, MaxSamples: opts.MaxSamples,
 		Session: rand.Uint64() | 1, Clock: opts.Clock, Logger: opts.Logger}
-	e.annotator = &annotate.Annotator{Reader: e.storage.Reader, MaxSeries: opts.MaxSeries, Pushed: pushgateway.New(r, opts.LookbackDelta)}
+	e.annotator = &annotate.Annotator{Reader: e.storage.Reader, MaxSeries: opts.MaxSeries}
 	e.fragments = &fragment.Evaluator{Parser: e.statements, Executor: e.executor, Cache: e.cache, MaxSamples: opts.MaxSamples}
 	return e, nil
 }

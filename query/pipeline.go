@@ -64,7 +64,7 @@ func (e *Engine) run(ctx context.Context, req syntax.Request, o *QueryOptions) (
 	}
 	p := plan.New(stmt, e.planSettings(stmt, o, within, args.cache), e.statements)
 	// The warnings can require a read, which might fail for lack of time or memory after the evaluation.
-	warnings := e.annotator.Warnings(ctx, &stmt.EvalStmt, within)
+	warnings := e.annotator.Warnings(ctx, &stmt.EvalStmt)
 
 	// 4. Reuse the cached steps, and 5. execute the others.
 	res, hit := args.cache.Evaluate(ctx, p, e.storage.Reader, tracing.Tracer, func(ctx context.Context, steps *plan.Plan) *execute.Result {

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline-db/strandline/server/pushgroups"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -44,6 +45,8 @@ type Options struct {
 	ForwardChecker ForwardChecker
 	// ImportAppender, if set, stores the requests to /api/v1/import in place of the Handler's Appender.
 	ImportAppender Appender
+	// PushGroups keeps the groups of Pushgateway clients. Without it, their samples are stored only once.
+	PushGroups *pushgroups.Service
 	// Gate is optional.
 	Gate Gate
 	// Clock supplies the timestamp of samples that have none. Default: the system clock.

@@ -1,7 +1,9 @@
 package ingest
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -13,14 +15,15 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/server/pushgroups"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-const (
-	// base64Suffix follows a label name in a Pushgateway path if the value is encoded in base64url.
-	base64Suffix = "@base64"
-	// pushTimeMetric records the time of each push, as in the Pushgateway.
-	pushTimeMetric = "push_time_seconds"
-)
+// base64Suffix follows a label name in a Pushgateway path if the value is encoded in base64url.
+const base64Suffix = "@base64"
 
 // cutPushPath returns the grouping key of a Pushgateway path, such as job/backup/host/a.
 func cutPushPath(path string) (key string, ok bool) {
@@ -28,15 +31,14 @@ func cutPushPath(path string) (key string, ok bool) {
 	return key, ok && (strings.HasPrefix(key, "job/") || strings.HasPrefix(key, "job"+base64Suffix+"/"))
 }
 
-// push handles a request of a Pushgateway client. PUT and POST store the samples once. DELETE has no
-// effect, because there is no group of current values to remove. The client libraries accept only the
-// status codes of the Pushgateway.
+// push handles a request of a Pushgateway client. The client libraries accept only the status codes of the Pushgateway.
 func (h *Handler) push(ctx *fasthttp.RequestCtx) {
 	if !ctx.IsPost() && !ctx.IsPut() && !ctx.IsDelete() {
 		ctx.Response.Header.Set("Allow", "POST, PUT, DELETE")
 		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "Pushgateway requests must use POST, PUT or DELETE")
 		return
 	}
+
 	params, err := textParamsOf(ctx, h.o.Clock.Now())
 	if err == nil {
 		extra := maps.Clone(params.overrides)
@@ -44,16 +46,67 @@ func (h *Handler) push(ctx *fasthttp.RequestCtx) {
 		err = addGroupingLabels(params.overrides, string(ctx.URI().PathOriginal()))
 		maps.Copy(params.overrides, extra) // The client's path must not override the extra_label of a proxy.
 	}
-	status := fasthttp.StatusAccepted
-	if err == nil && !ctx.IsDelete() {
-		status = fasthttp.StatusOK
-		err = h.serve(ctx, true, func(r *Request) error { return r.storePush(&ctx.Request, params) })
+	if err == nil {
+		err = h.serve(ctx, true, func(r *Request) error { return r.applyPush(ctx, params) })
 	}
-	if err != nil {
+
+	switch {
+	case err != nil:
 		h.conclude(ctx, protocolText, err)
-		return
+	case ctx.IsDelete():
+		h.answer(ctx, protocolText, fasthttp.StatusAccepted, "")
+	default:
+		h.answer(ctx, protocolText, fasthttp.StatusOK, "")
 	}
-	h.answer(ctx, protocolText, status, "")
+}
+
+// applyPush stores the samples of a push, and then changes its group.
+func (r *Request) applyPush(rc *fasthttp.RequestCtx, p *textParams) error {
+	r.push = r.newPush(rc, p)
+	if !rc.IsDelete() {
+		// A failed push leaves the group unchanged, so that no repeat bypasses a scope or a quota.
+		if err := r.storePush(&rc.Request, p); err != nil {
+			return err
+		}
+	}
+	if r.push == nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(r.Context(), r.h.o.RequestTimeout)
+	defer cancel()
+	err := r.h.o.PushGroups.Apply(ctx, r.push)
+	if errors.Is(err, pushgroups.ErrLimit) {
+		return fmt.Errorf("%w; the samples are stored once, but the group is %w", err, errRefused)
+	}
+	return err
+}
+
+// newPush returns the change of a request to its group, or nil if its samples are only stored once.
+func (r *Request) newPush(rc *fasthttp.RequestCtx, p *textParams) *pushgroups.Push {
+	// The clients of VictoriaMetrics' path never delete their groups, because it keeps none.
+	isImport := bytes.HasPrefix(rc.URI().PathOriginal(), []byte(pathImportPrometheus))
+	hasOwnTime := rc.QueryArgs().Has("timestamp") && !rc.IsDelete()
+	if r.h.o.PushGroups == nil || isImport || hasOwnTime {
+		return nil
+	}
+
+	mode := pushgroups.ReplaceGroup
+	if rc.IsPost() {
+		mode = pushgroups.ReplaceMetrics
+	} else if rc.IsDelete() {
+		mode = pushgroups.DeleteGroup
+	}
+	sender := pushgroups.Sender{Team: auth.Of(rc).Team, Scope: r.client.scope, Share: r.client.owner, IsOperator: r.client.isOperator}
+	return pushgroups.NewPush(mode, sender, p.overrides, p.DefaultTimestamp)
+}
+
+// StoredKeys implements pushgroups.Relabeler. The keys must already have the labels that the scope sets.
+func (h *Handler) StoredKeys(within *scope.Scope) func(key []byte) []byte {
+	policy := relabeler.NewPolicy(nil, within.Fixed(), within)
+	return func(key []byte) []byte {
+		return bytes.Clone(policy.Key(h.KeyAfterRelabeling(key))) // The policy reuses its buffer.
+	}
 }
 
 // addGroupingLabels adds the labels of a Pushgateway path, which is still percent-encoded, to dst.
@@ -106,7 +159,7 @@ func (r *Request) storePush(req *fasthttp.Request, p *textParams) error {
 		out.collisions.strict = true // The path always sets the label job, so collisions are checked.
 		out.trailer = func() error {
 			out.collisions = nil // As in the Pushgateway, this replaces a push time in the body.
-			ls := labels.FromStrings(metricName, pushTimeMetric)
+			ls := labels.FromStrings(metricName, pushgroups.TimeMetric)
 			if r.afterRules.policy != nil && len(req.Body()) > 0 { // The client did not send this series, so it must not fail the push.
 				if id, err := r.SampleID(out.appendKey(nil, ls), 0); id == (SampleID{}) {
 					return err
@@ -115,7 +168,7 @@ func (r *Request) storePush(req *fasthttp.Request, p *textParams) error {
 			if ok, err := out.begin(ls); !ok {
 				return err
 			}
-			out.d.add(p.DefaultTimestamp, math.Float64bits(float64(p.DefaultTimestamp)/1000), 0)
+			out.d.add(p.DefaultTimestamp, math.Float64bits(pushgroups.TimeValue(p.DefaultTimestamp)), 0)
 			return out.end()
 		}
 		kind, params, _ := mime.ParseMediaType(string(req.Header.ContentType())) // Scripts send text with any type.

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/internal/writeoutcome"
+	"github.com/strandline-db/strandline/server/pushgroups"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/shard/model"
@@ -36,6 +37,8 @@ type Request struct {
 	messages *MessageWriter
 	// copyTo, if not nil, receives the batches unchanged; see Handler.HandleCopy.
 	copyTo Appender
+	// push, if not nil, also receives the batches that the decoder emits.
+	push *pushgroups.Push
 	// pooledBody, if not nil, is the buffer of the decompressed body.
 	pooledBody *bodypool.Buffer
 
@@ -216,6 +219,10 @@ func (r *Request) Append(b *model.Batch) (model.AppendResult, error) {
 }
 
 func (r *Request) store(b *model.Batch) error {
+	if r.push != nil {
+		r.push.Add(b)
+	}
+
 	_, err := r.Append(b)
 	return err
 }

@@ -89,19 +89,22 @@ func (h *Handler) influxRoutes() []routing.Route {
 
 // pushRoutes are the paths of the Pushgateway, at the root and where VictoriaMetrics serves them.
 func (h *Handler) pushRoutes() (routes []routing.Route) {
-	for _, prefix := range []string{"", pathImportPrometheus} {
+	for _, at := range []struct{ prefix, push, remove string }{
+		{"", "Replace a Pushgateway group (PUT), or its metrics with the same names (POST)", "Delete a Pushgateway group, and mark its series as stale"},
+		{pathImportPrometheus, "Store a push once, without keeping a group, as in VictoriaMetrics", "Accept a delete from a Pushgateway client, without any effect"},
+	} {
 		for _, job := range []string{"job", "job" + base64Suffix} {
-			path := prefix + "/metrics/" + job + "/{grouping}"
+			path := at.prefix + "/metrics/" + job + "/{grouping}"
 			push := routing.Route{
 				Methods: []string{"POST", "PUT"}, Path: path,
-				Summary: "Ingest a push from a Pushgateway client. grouping is the job name, followed by any /label/value pairs",
+				Summary: at.push + ". grouping is the job name, followed by any /label/value pairs",
 				Params:  "extra_label timestamp", Body: routing.PlainText,
 				Status:  200,
 				Handler: h.push,
 			}
 			remove := routing.Route{
 				Methods: []string{"DELETE"}, Path: path,
-				Summary: "Accept a delete from a Pushgateway client, without any effect",
+				Summary: at.remove,
 				Status:  202,
 				Handler: h.push,
 			}

@@ -46,6 +46,7 @@ func allIsolationChecks() isolationChecks {
 			require.Regexp(w.t, `"data":\{"applies":false,"end":\d+,"now":\d+\}`, text)
 		}
 	}
+	all["/api/v1/status/push_groups"] = (*isolation).listsOnlyOwnPushGroups
 	return all
 }
 

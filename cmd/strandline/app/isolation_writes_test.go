@@ -89,3 +89,23 @@ func (w *isolation) rejectsOutsideScope(encode func(labels.Labels) (target, cont
 	_, text := w.send(w.url, fixtureToken, "GET", "/api/v1/series?match[]=intruder&match[]=push_time_seconds", "")
 	require.Contains(w.t, text, `"data":[]`)
 }
+
+// listsOnlyOwnPushGroups requires that a client sees a group only if its series are in the client's scope.
+func (w *isolation) listsOnlyOwnPushGroups() {
+	// The other checks require the original series, so this one has its own server.
+	w.nodes = 1
+	w.startShared([]string{"self-scrape-interval", "0"})
+	for _, ls := range w.series {
+		path := "/metrics/job/" + ls.Get("job") + formatLabels(ls.MatchLabels(false, "job"), "/%s/%s")
+		status, text := w.send(w.url, fixtureToken, "PUT", path, "")
+		require.Equal(w.t, 200, status, text)
+	}
+
+	for _, c := range w.clients {
+		_, text := w.send(w.url, c.token, "GET", "/api/v1/status/push_groups", "")
+		for _, ls := range w.series {
+			sees := c.sees(labels.NewBuilder(ls).Set("__name__", "push_time_seconds").Labels())
+			require.Equal(w.t, sees, strings.Contains(text, ls.Get("id")), "%s as %s", ls, c.token)
+		}
+	}
+}

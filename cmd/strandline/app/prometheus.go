@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // extendAPI is wiring.Extensions.API.
@@ -47,10 +48,18 @@ func (s *services) extendAPI(o *api.Options) {
 
 // deleteSeries is api.Options.Delete.
 func (s *services) deleteSeries(ctx context.Context, d *api.Deletion) error {
+	err := s.Pushes.RemoveSeries(ctx, d.Selectors, d.MinT, d.MaxT)
+	if errors.Is(err, model.ErrReadOnly) { // A deletion can be the remedy for a full disk.
+		s.env.log.Warn("deleted series remain in their push groups; delete them again when writes are possible", "err", err)
+	} else if err != nil {
+		return err
+	}
+
 	deleted := narrowToStored(ctx, s.store.reader(), d)
 	if err := s.standby.Delete(ctx, d, s.admin.Delete); err != nil {
 		return err
 	}
+
 	if err := s.Rules.Backfills.RecordDeletion(context.WithoutCancel(ctx), deleted, d.MinT, d.MaxT); err != nil {
 		s.env.log.Warn("failed to record a deletion; recomputing the history of rules will use the remaining samples", "err", err)
 	}

@@ -78,6 +78,7 @@ func (s *services) extensions() wiring.Extensions {
 		Early:  s.bind(early),
 		Last:   s.bind(last),
 
+		Pushes:     s.extendPushes,
 		API:        s.extendAPI,
 		Waste:      s.extendWaste,
 		Values:     s.extendValues,

@@ -38,12 +38,14 @@ func TestPushgatewayClient(t *testing.T) {
 		awaitValue(t, s.base, "backup_rows"+group, "1")
 		rows.Set(2)
 		require.NoError(t, p.Add())
-		require.NoError(t, p.Delete())
 		awaitValue(t, s.base, "backup_rows"+group, "2")
 		awaitValue(t, s.base, `backup_seconds_bucket{le="1.0"} and on (job) backup_rows`+group, "1")
-		awaitValue(t, s.base, "push_time_seconds"+group+" == bool timestamp(backup_rows)", "1")
+		awaitValue(t, s.base, "push_time_seconds"+group+" <= bool timestamp(backup_rows)", "1")
 	}
 	awaitValue(t, s.base, "histogram_sum(backup_seconds)", "0.5")
+
+	require.NoError(t, push.New(s.base, "protobuf").Grouping("path", "/var/lib").Grouping("empty", "").Delete())
+	awaitValue(t, s.base, `absent({job="protobuf"})`, "1")
 }
 
 // TestDeltasMatchPrometheus sends the same delta metrics to Strandline and to a Prometheus that stores

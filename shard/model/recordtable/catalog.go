@@ -82,6 +82,13 @@ var tables = []declaration{
 	// The tenant whose series a server without a tenant label has.
 	{"rules/first-tenant/", backedUp, restored, mirroredAsState},
 
+	// The groups of Pushgateway clients. Each side of a standby pair has its own progress in repeating them.
+	{"rules/push-groups/", backedUp, restored, mirroredAsState},
+	{"objects/push-repeats", notBackedUp, notRestored, notMirrored},
+
+	// The rules, SLOs and dashboards of the program that has embedded the store.
+	{"rules/embedded-files/", backedUp, restored, mirroredAsState},
+
 	// Drops of metrics and labels.
 	{"drops/", backedUp, restored, mirroredAsDocument},
 	{"drop-changes/", backedUp, restored, mirroredAsState},

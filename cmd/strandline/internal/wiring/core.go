@@ -37,6 +37,7 @@ type Core struct {
 	Rules      ruleFeature
 	SLO        sloFeature
 	Live       liveFeature
+	pushes     pushFeature
 	storage    storageFeature
 	waste      wasteFeature
 	changes    changesFeature
@@ -60,7 +61,7 @@ func (c *Core) features() []Feature {
 		selfScrapeFeature{}, // so that it records the shutdown of the others
 	}
 	main := []Feature{
-		pushFeature{},
+		&c.pushes, // before the rules, whose first evaluation needs the repeated samples
 		firstTenantFeature{},
 		&c.storage,
 		&c.API,

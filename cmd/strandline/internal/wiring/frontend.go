@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/pushgroups"
 	"github.com/strandline-db/strandline/server/rules"
 )
 
@@ -41,6 +42,7 @@ type frontend struct {
 	Labels   *StoreLabels
 	Arrivals *rules.Arrivals
 	Drops    *waste.DropWatcher
+	Pushes   *pushgroups.Service
 
 	stopDrops func() // nil until MountWrites
 }
@@ -111,8 +113,10 @@ func (c *Core) StartIngest(db *engine.Starting, o *ingest.Options) (err error) {
 	c.Drops = &waste.DropWatcher{Set: func(d ingest.Drops) { c.Ingest.SetDrops(d) }}
 	c.Arrivals = rules.NewArrivals(c.o.Dir, c.o.Lookback, c.o.Clock)
 	c.Labels = newStoreLabels(&c.o, db)
+	c.Pushes = pushgroups.New()
 
 	o.Naming = c.Labels
+	o.PushGroups = c.Pushes
 	o.ImportAppender = c.Arrivals.ObservingCurrent(db)
 	o.Memory = c.bodies
 	o.MemoryBytes = c.o.BodyBytes

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/dash"
 	"github.com/strandline-db/strandline/server/dashboards"
+	"github.com/strandline-db/strandline/server/pushgroups"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -68,6 +69,7 @@ type Extensions struct {
 
 	// Each of these is called before a component is created, with options that the Core has already connected. They
 	// can use the features that precede that component.
+	Pushes     func(*pushgroups.Options)
 	API        func(*api.Options)
 	Waste      func(*waste.Options)
 	Values     func(*dash.Options)

@@ -103,8 +103,3 @@ func registerPairMetrics(reg prometheus.Registerer, pairs *query.PairReader) {
 			func() float64 { return float64(c.of()) }))
 	}
 }
-
-// pushFeature warns about the series of Pushgateway clients that queries and rules no longer select.
-type pushFeature struct{ FeatureDefaults }
-
-func (pushFeature) StartTasks(c *Core) (stop func()) { return Background(c.Query.WatchPushes) }

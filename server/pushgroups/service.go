@@ -1,0 +1,136 @@
+package pushgroups
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/prometheus/storage"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// Appender stores batches. It is called concurrently, and must not keep them.
+type Appender interface {
+	Append(context.Context, *model.Batch) (model.AppendResult, error)
+}
+
+// Relabeler determines the series in which a pushed one is stored.
+type Relabeler interface {
+	// StoredKeys returns a function that maps a key from a sender with a scope to the stored key, or to nil if the series is
+	// dropped or rejected. The function is not called concurrently, and its results must stay valid.
+	StoredKeys(*scope.Scope) func(key []byte) []byte
+}
+
+// Cluster is the node on which a Service runs. Its methods are called concurrently.
+type Cluster interface {
+	NodeName() string
+	// Now is the time of this node, or that of the others if its clock is wrong.
+	Now() time.Time
+	// SyncMetadata waits until this node has all records that were written before.
+	SyncMetadata(context.Context) error
+}
+
+// Options are the dependencies of a Service. All but Cluster are required.
+type Options struct {
+	Records   model.WatchableRecordStore
+	Appender  Appender
+	Queryable storage.Queryable
+	Relabeler Relabeler
+	Cluster   Cluster       // nil on a standalone server
+	Lookback  time.Duration // of queries
+	Clock     clock.Clock
+	Logger    *slog.Logger
+}
+
+// Service keeps the groups of a server.
+type Service struct {
+	o      Options       // set before opened is closed
+	opened chan struct{} // see Open
+
+	// applying serializes the pushes to a group on this node, which would otherwise retry each other's conflicts.
+	applying [256]sync.Mutex
+}
+
+// New returns a Service whose Apply waits for Open.
+func New() *Service { return &Service{opened: make(chan struct{})} }
+
+// Open supplies the storage. It must be called once, before any method other than Apply and Routes.
+func (s *Service) Open(o Options) {
+	s.o = o
+	close(s.opened)
+}
+
+func (s *Service) awaitOpen(ctx context.Context) error {
+	select {
+	case <-s.opened:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%w: the storage is still opening; retry later", model.ErrOverloaded)
+	}
+}
+
+// now returns the current time in Unix milliseconds.
+func (s *Service) now() int64 {
+	if s.o.Cluster != nil {
+		return s.o.Cluster.Now().UnixMilli()
+	}
+	return s.o.Clock.Now().UnixMilli()
+}
+
+// sync waits until this node has the changes that others have acknowledged.
+func (s *Service) sync(ctx context.Context) error {
+	if s.o.Cluster == nil {
+		return nil
+	}
+	return s.o.Cluster.SyncMetadata(ctx)
+}
+
+// keyMapper finds the stored keys of groups, and prepares each scope once. It is not safe for concurrent use.
+type keyMapper struct {
+	relabeler Relabeler
+	byScope   map[string]func([]byte) []byte
+}
+
+func (s *Service) newKeyMapper() keyMapper {
+	return keyMapper{relabeler: s.o.Relabeler, byScope: map[string]func([]byte) []byte{}}
+}
+
+// storedKey returns the key under which a series of a group is stored now, or nil if it is not stored.
+func (m keyMapper) storedKey(g *group, x *series) []byte {
+	mapKey, known := m.byScope[g.Scope]
+	if !known {
+		// Without its scope, a group could write the series of another team.
+		if within, err := scope.FromString(g.Scope); err == nil {
+			mapKey = m.relabeler.StoredKeys(within)
+		}
+		m.byScope[g.Scope] = mapKey
+	}
+
+	if mapKey == nil {
+		return nil
+	}
+	return mapKey(x.key)
+}
+
+// isWithin reports whether a scope has all series of a group. A series that is not stored counts with its pushed labels.
+func (m keyMapper) isWithin(g *group, within *scope.Scope) bool {
+	if within == nil {
+		return true
+	}
+
+	for i := range g.series {
+		key := m.storedKey(g, &g.series[i])
+		if key == nil {
+			key = g.series[i].key
+		}
+		if !within.Matches(model.UnsortedKeyLabels(key)) {
+			return false
+		}
+	}
+	return true
+}

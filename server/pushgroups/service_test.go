@@ -1,0 +1,383 @@
+package pushgroups_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+	"google.golang.org/protobuf/encoding/protodelim"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/pushgroups"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/metaowner"
+	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+const interval = 15 * time.Second
+
+// fixture is a standalone server whose clock and repeats the test controls.
+type fixture struct {
+	*engine.DB
+	t       *testing.T
+	clock   *clock.Manual
+	query   *query.Engine
+	ingest  *ingest.Handler
+	service *pushgroups.Service
+
+	beforeChange func() // called once, before the next change of the records
+}
+
+func newFixture(t *testing.T) *fixture {
+	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Shards: 1})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+
+	start := time.Now().Add(-48 * time.Hour).Truncate(time.Minute).Add(time.Second)
+	f := &fixture{DB: db, t: t, clock: clock.NewManual(start), service: pushgroups.New()}
+	f.query, err = query.New(db, nil)
+	require.NoError(t, err)
+	f.ingest, err = ingest.New(db, &ingest.Options{Clock: f.clock, PushGroups: f.service})
+	require.NoError(t, err)
+
+	f.service.Open(pushgroups.Options{Records: f, Appender: db, Queryable: f.query.Queryable(), Relabeler: f.ingest,
+		Lookback: 5 * time.Minute, Clock: f.clock, Logger: slog.New(slog.DiscardHandler)})
+	return f
+}
+
+func (f *fixture) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
+	if hook := f.beforeChange; hook != nil {
+		f.beforeChange = nil
+		hook()
+	}
+	return f.DB.ChangeRecords(ctx, c)
+}
+
+// sender is the operator if it has no selector.
+type sender struct{ team, tenant, selector string }
+
+func (f *fixture) sendAs(by sender, request, body string, headers ...string) (status int, response string) {
+	f.t.Helper()
+	f.clock.Advance(time.Millisecond)
+	method, uri, _ := strings.Cut(request, " ")
+	rc := &fasthttp.RequestCtx{}
+	rc.Request.Header.SetMethod(method)
+	rc.Request.SetRequestURI(uri)
+	rc.Request.SetBodyString(body)
+	for header := range slices.Chunk(headers, 2) {
+		rc.Request.Header.Set(header[0], header[1])
+	}
+
+	id := auth.Identity{Role: auth.Admin}
+	if by.selector != "" {
+		within, err := scope.Parse([]string{by.selector})
+		require.NoError(f.t, err)
+		id = auth.Identity{Role: auth.Write, Team: by.team, Scope: within}
+		rc.SetUserValue(scope.Key{}, within)
+		rc.SetUserValue(metaowner.Key{}, metaowner.Client{Team: by.team, Tenants: []string{by.tenant}})
+	}
+	rc.SetUserValue(auth.IdentityKey{}, id)
+
+	require.True(f.t, routing.Handle(rc, f.ingest.Routes()), request)
+	return rc.Response.StatusCode(), string(rc.Response.Body())
+}
+
+func (f *fixture) pushAs(by sender, request, body string, headers ...string) {
+	f.t.Helper()
+	status, response := f.sendAs(by, request, body, headers...)
+	require.Equal(f.t, 2, status/100, "%s: %s", request, response)
+}
+
+func (f *fixture) push(request, body string) {
+	f.t.Helper()
+	f.pushAs(sender{}, request, body)
+}
+
+// repeatAfter advances the clock without repeats, as during a downtime, and then makes one.
+func (f *fixture) repeatAfter(d time.Duration) {
+	f.t.Helper()
+	f.clock.Advance(d)
+	_, err := f.service.Repeat(f.t.Context())
+	require.NoError(f.t, err)
+}
+
+func (f *fixture) expect(expr string, want ...string) {
+	f.t.Helper()
+	res, err := f.query.Instant(f.t.Context(), expr, f.clock.Now(), query.QueryOptions{})
+	require.NoError(f.t, err)
+	defer res.Close()
+
+	var got []string
+	for _, s := range res.Value.(promql.Vector) {
+		got = append(got, fmt.Sprintf("%s%s %v", s.Metric.Get("__name__"), s.Metric.MatchLabels(false), s.F))
+	}
+	require.ElementsMatch(f.t, want, got, expr)
+}
+
+// expectLasting requires a result now, and after the lookback delta.
+func (f *fixture) expectLasting(expr string, want ...string) {
+	f.t.Helper()
+	f.expect(expr, want...)
+	f.repeatAfter(10 * time.Minute)
+	f.expect(expr, want...)
+}
+
+// TestGroupsEqualALedger compares random requests with the semantics of the Pushgateway.
+func TestGroupsEqualALedger(t *testing.T) {
+	f := newFixture(t)
+	rnd := rand.New(rand.NewPCG(1, 2))
+	type seriesID struct{ job, name, x string }
+	ledger := map[seriesID]int{}
+
+	for step := range 300 {
+		job := fmt.Sprint("j", rnd.IntN(3))
+		method := []string{"PUT", "POST", "POST", "DELETE"}[rnd.IntN(4)]
+		pushed := map[seriesID]bool{}
+		names := map[string]bool{}
+		for range rnd.IntN(4) {
+			id := seriesID{job, fmt.Sprint("m", rnd.IntN(3)), fmt.Sprint(rnd.IntN(2))}
+			pushed[id] = true
+			names[id.name] = true
+		}
+
+		for id := range ledger {
+			if id.job == job && (method != "POST" || names[id.name]) {
+				delete(ledger, id)
+			}
+		}
+		var body string
+		for id := range pushed {
+			if method != "DELETE" {
+				body += fmt.Sprintf("%s{x=%q} %d\n", id.name, id.x, step)
+				ledger[id] = step
+			}
+		}
+		var want []string
+		for id, v := range ledger {
+			want = append(want, fmt.Sprintf("%s{job=%q, x=%q} %d", id.name, id.job, id.x, v))
+		}
+
+		// Sometimes a slot is repeated after the samples are stored, but before the group has changed.
+		if rnd.IntN(3) == 0 {
+			f.beforeChange = func() { f.repeatAfter(2 * interval) }
+		}
+		f.push(method+" /metrics/job/"+job, body)
+		f.beforeChange = nil
+		f.clock.Advance(time.Millisecond)
+		f.expect(`{__name__=~"m."}`, want...)
+
+		f.repeatAfter([]time.Duration{0, time.Second, interval, 6 * time.Minute}[rnd.IntN(4)])
+		f.expect(`{__name__=~"m."}`, want...)
+	}
+}
+
+func TestPushTimeStaysUntilDelete(t *testing.T) {
+	f := newFixture(t)
+	f.push("PUT /metrics/job/backup", "")
+	f.repeatAfter(time.Hour)
+	f.expect("round(time() - push_time_seconds) > 420", `{job="backup"} 3600`)
+	f.expect("absent(push_time_seconds offset 45s)")
+
+	f.push("DELETE /metrics/job/backup", "")
+	f.expectLasting("push_time_seconds")
+	require.Empty(t, f.Records("rules/push-groups/"))
+}
+
+func TestPostReplacesAWholeFamily(t *testing.T) {
+	f := newFixture(t)
+	f.push("PUT /metrics/job/a", "# TYPE s summary\ns{quantile=\"0.5\"} 1\ns_sum 1\ns_count 1\nother 1\n")
+	f.push("POST /metrics/job/a", "# TYPE s summary\ns_sum 2\ns_count 2\n")
+	f.expectLasting(`{__name__=~"s.*|other"}`, `s_sum{job="a"} 2`, `s_count{job="a"} 2`, `other{job="a"} 1`)
+}
+
+func TestNativeHistogramStaysAndEnds(t *testing.T) {
+	f := newFixture(t)
+	push := func(path string, count uint64) {
+		h := &dto.Histogram{SampleCount: &count, SampleSum: new(0.0), Schema: new(int32(3)), ZeroThreshold: new(0.001), ZeroCount: &count}
+		var body strings.Builder
+		_, err := protodelim.MarshalTo(&body, &dto.MetricFamily{Name: new("h"), Type: dto.MetricType_HISTOGRAM.Enum(), Metric: []*dto.Metric{{Histogram: h}}})
+		require.NoError(t, err)
+		f.pushAs(sender{}, "PUT "+path, body.String(),
+			"Content-Type", "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited")
+	}
+
+	push("/metrics/job/a", 3)
+	f.expectLasting("histogram_count(h)", `{job="a"} 3`)
+	push("/api/v1/import/prometheus/metrics/job/a", 5)
+	f.expectLasting("histogram_count(h)", `{job="a"} 5`)
+	f.push("DELETE /metrics/job/a", "")
+	f.expectLasting("histogram_count(h)")
+}
+
+func TestRepeatsKeepTheStartTimestamp(t *testing.T) {
+	f := newFixture(t)
+	at := f.clock.Now().UnixMilli()
+	var b model.Batch
+	b.Add(labels.FromStrings("__name__", "rows_total", "job", "a"), f.clock.Now(), 7)
+	b.ST = []int64{at - 500}
+	p := pushgroups.NewPush(pushgroups.ReplaceGroup, pushgroups.Sender{}, map[string]string{"job": "a"}, at)
+	p.Add(&b)
+	require.NoError(t, f.service.Apply(t.Context(), p))
+
+	stored := &lastBatch{}
+	repeater := pushgroups.New()
+	repeater.Open(pushgroups.Options{Records: f, Appender: stored, Queryable: f.query.Queryable(), Relabeler: f.ingest, Lookback: 5 * time.Minute, Clock: f.clock})
+	f.clock.Advance(2 * interval)
+	_, err := repeater.Repeat(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, b.ST, stored.ST)
+}
+
+type lastBatch struct{ *model.Batch }
+
+func (l *lastBatch) Append(_ context.Context, b *model.Batch) (model.AppendResult, error) {
+	l.Batch = b
+	return model.AppendResult{}, nil
+}
+
+func TestSamplesThatAreStoredOnce(t *testing.T) {
+	f := newFixture(t)
+	now := f.clock.Now().UnixMilli()
+	f.push("PUT /metrics/job/a", fmt.Sprintf("timed 1 %d\ncurrent 1\n", now-1000))
+	f.push(fmt.Sprint("PUT /metrics/job/b?timestamp=", now), "current 1\n")
+	f.push("PUT /api/v1/import/prometheus/metrics/job/c", "current 1\n")
+	f.expect(`count({__name__=~"timed|current"})`, "{} 4")
+
+	f.repeatAfter(time.Hour)
+	f.expect(`{__name__=~"timed|current"}`, `current{job="a"} 1`)
+}
+
+func TestFrequentPushesAreNotRepeated(t *testing.T) {
+	f := newFixture(t)
+	for range 60 {
+		f.push("PUT /metrics/job/a", "m 1\n")
+		f.repeatAfter(time.Second)
+	}
+	f.expect("count_over_time(m[1h])", `{job="a"} 60`)
+	require.Len(t, f.Records("rules/push-groups/"), 1)
+}
+
+// TestPushToAnEarlierReleaseIsAdopted uses the import path, which stores what such a node does.
+func TestPushToAnEarlierReleaseIsAdopted(t *testing.T) {
+	f := newFixture(t)
+	f.push("PUT /metrics/job/a", "m 1\nother 1\n")
+	f.push("PUT /metrics/job/a/x/1", "m 1\n")
+	f.repeatAfter(time.Minute)
+	f.push("POST /api/v1/import/prometheus/metrics/job/a", "m 2\n")
+
+	f.repeatAfter(interval)
+	f.expectLasting(`{__name__=~"m|other"}`, `m{job="a"} 2`, `other{job="a"} 1`, `m{job="a", x="1"} 1`)
+}
+
+func TestSendersChangeOnlyTheirOwnGroups(t *testing.T) {
+	f := newFixture(t)
+	a := sender{team: "a", selector: `{__name__=~"a_.*|shared"}`}
+	b := sender{team: "b", selector: `{__name__=~".*"}`}
+	f.pushAs(a, "PUT /metrics/job/j", "a_rows 1\n")
+	f.pushAs(b, "PUT /metrics/job/j", "b_rows 2\n")
+	f.pushAs(b, "DELETE /metrics/job/j", "")
+	f.expectLasting(`{__name__=~"._rows"}`, `a_rows{job="j"} 1`)
+
+	status, _ := f.sendAs(a, "PUT /metrics/job/j", "b_rows 3\n")
+	require.Equal(t, 400, status)
+	f.expectLasting(`{__name__=~"._rows"}`, `a_rows{job="j"} 1`)
+
+	// The group survives a change of its team's scope, and the operator can delete it.
+	a.selector = `{__name__=~"a_.*"}`
+	f.pushAs(a, "PUT /metrics/job/j", "a_size 4\n")
+	f.expectLasting(`{__name__=~"a_.*"}`, `a_size{job="j"} 4`)
+	f.push("DELETE /metrics/job/j", "")
+	f.expectLasting(`{job="j"}`)
+
+	// A team does not take over series of the operator that are outside its scope.
+	f.push("PUT /metrics/job/j", "own 5\n")
+	f.pushAs(a, "DELETE /metrics/job/j", "")
+	f.expectLasting("own", `own{job="j"} 5`)
+}
+
+func tenant(team, name string) sender {
+	return sender{team: team, tenant: name, selector: fmt.Sprintf("{tenant=%q}", name)}
+}
+
+func TestTenantsHaveTheirOwnGroups(t *testing.T) {
+	f := newFixture(t)
+	f.pushAs(tenant("", "x"), "PUT /metrics/job/j", "m 1\n")
+	f.pushAs(tenant("", "y"), "PUT /metrics/job/j", "m 2\n")
+	f.pushAs(tenant("", "y"), "DELETE /metrics/job/j/tenant/x", "")
+	f.expectLasting("m", `m{job="j", tenant="x"} 1`, `m{job="j", tenant="y"} 2`)
+
+	f.push("DELETE /metrics/job/j/tenant/x", "")
+	f.expectLasting("m", `m{job="j", tenant="y"} 2`)
+}
+
+func TestRepeatsFollowRelabelingAndDeletions(t *testing.T) {
+	f := newFixture(t)
+	f.push("PUT /metrics/job/a", "kept 1\ndropped 1\ndeleted 1\n")
+	drop := relabel.DefaultRelabelConfig
+	drop.Action = relabel.Drop
+	drop.SourceLabels = append(drop.SourceLabels, "__name__")
+	drop.Regex = relabel.MustNewRegexp("dropped")
+	f.ingest.SetRelabeling([]*relabel.Config{&drop}, 1<<20)
+
+	named := func(name string) [][]*labels.Matcher {
+		return [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "__name__", name)}}
+	}
+	f.clock.Advance(time.Hour)
+	require.NoError(t, f.service.RemoveSeries(t.Context(), named("deleted"), math.MinInt64, math.MaxInt64))
+	require.NoError(t, f.service.RemoveSeries(t.Context(), named("kept"), math.MinInt64, f.clock.Now().Add(-10*time.Minute).UnixMilli()))
+
+	f.repeatAfter(interval)
+	f.expect(`{__name__=~"kept|dropped|deleted"}`, `kept{job="a"} 1`)
+}
+
+//tier:long
+func TestLimits(t *testing.T) {
+	f := newFixture(t)
+	body := func(series int) string {
+		var text strings.Builder
+		for i := range series - 1 { // push_time_seconds is the last one
+			fmt.Fprintf(&text, "m{i=\"%d\"} 1\n", i)
+		}
+		return text.String()
+	}
+	rejects := func(by sender, request, body, reason string) {
+		t.Helper()
+		status, response := f.sendAs(by, request, body)
+		require.Equal(t, 400, status)
+		require.Contains(t, response, reason)
+	}
+
+	first := tenant("a", "x")
+	rejects(first, "PUT /metrics/job/0", body(10_001), "a group can have 10000 series")
+	full := body(10_000)
+	for i := range 10 {
+		f.pushAs(first, fmt.Sprint("PUT /metrics/job/", i), full)
+	}
+	rejects(first, "PUT /metrics/job/new", "once 1\n", "this sender can have 100000 series")
+	f.expect("count(once)", "{} 1")
+
+	// Existing groups, other tenants and other teams are not affected, and a deletion frees its part.
+	f.pushAs(tenant("a", "y"), "PUT /metrics/job/new", "m 1\n")
+	f.pushAs(tenant("b", "x"), "PUT /metrics/job/other", "m 1\n")
+	f.pushAs(first, "PUT /metrics/job/0", full)
+	f.pushAs(first, "DELETE /metrics/job/0", "")
+	f.pushAs(first, "PUT /metrics/job/new", "m 1\n")
+}
