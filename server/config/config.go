@@ -27,6 +27,7 @@ type Config struct {
 	OTLPResourceAttributes                            []string
 	InfluxValueSuffix                                 bool
 	CORSOrigin                                        *regexp.Regexp // nil: none
+	EmbeddedFiles                                     bool
 	SelfAlerts                                        bool
 	Insecure                                          bool
 	Isolated                                          bool // Load has cleared the fields that it disables
@@ -73,7 +74,7 @@ type Config struct {
 	IndexCacheBytes                                           int64
 	MaxSeries, MaxSeriesPerMetric, Shards                     int
 	MaxSeriesAuto                                             bool // MaxSeries is an upper bound, to be lowered to fit the memory limit
-	ShardsAuto                                                bool // Shards is a lower bound, to be raised for a large cluster
+	ShardsAuto                                                bool // a cluster node can replace Shards
 
 	OTLP *promconfig.OTLPConfig // nil if it is not set; see OTLPTranslation
 	// OTLPIdentifyResources and InfluxBucketLabel are nil for the value auto, which selects the default of the store.

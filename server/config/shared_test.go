@@ -18,7 +18,7 @@ func perNodeSettings() map[string]string {
 		"used only to bootstrap or join":   "shards cluster-expected-nodes cluster-peers cluster-join cluster-without cluster-founding cluster-idle-when-removed",
 		"used only for an empty directory": "restore-from restore-store-id restore-time restore-replaces restore-allow-missing",
 		"one node holds the whole cluster": "max-feature-level",
-		"local files and tiers":            "data retention-disk-percent dashboards audit-log warm-dir cold-dir warm-after cold-after backup-dir backup-schedule backup-rate backup-keep",
+		"local files and tiers":            "data retention-disk-percent dashboards embedded-files audit-log warm-dir cold-dir warm-after cold-after backup-dir backup-schedule backup-rate backup-keep",
 		"the node's listeners":             "insecure tls-cert tls-key tls-client-ca hosts cors-origin live-origins live-client-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca cluster-insecure",
 		"how files are watched":            "config.auto-reload config.auto-reload-interval",
 		"diagnostics":                      "log-level traces-url traces-ratio standby-allowed-differences",

@@ -14,7 +14,7 @@ import (
 // team of a shared dashboard is empty. The error describes the dashboards that could not be read.
 func (s *Service) Each(fn func(team, id string, text []byte)) error {
 	files, err := s.folder.read()
-	for _, e := range slices.Concat(files, s.shipped) {
+	for _, e := range slices.Concat(files, *s.shipped.Load()) {
 		if e.text == nil {
 			err = errors.Join(err, fmt.Errorf("dashboard %s: %s", e.ID, e.Error))
 			continue

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/shard/model"
@@ -38,7 +39,7 @@ type Options struct {
 type Service struct {
 	o       Options
 	folder  folder
-	shipped []entry
+	shipped atomic.Pointer[[]entry]
 	mu      struct {
 		sync.Mutex
 		stored map[string]map[string]entry // by key prefix and ID, as they were last listed, without their texts
@@ -74,30 +75,42 @@ func New(o *Options) (*Service, error) {
 	s := &Service{o: *o}
 	s.mu.stored = map[string]map[string]entry{}
 	s.SetFolder(o.Folder)
-	builtIn, err := fs.Sub(shipped, "shipped")
-	if err != nil {
+	if err := s.SetShipped(o.Shipped); err != nil {
 		return nil, err
-	}
-	if err := s.addShipped(builtIn); err != nil {
-		return nil, err
-	}
-	if o.OmitServerDashboards {
-		s.shipped = slices.DeleteFunc(s.shipped, func(e entry) bool { return slices.Contains(e.Tags, "strandline") })
-	}
-	if o.Shipped != nil {
-		if err := s.addShipped(o.Shipped); err != nil {
-			return nil, err
-		}
 	}
 	return s, nil
 }
 
-// addShipped adds the dashboards in the root directory of files. They replace shipped ones with the same ID.
-func (s *Service) addShipped(files fs.FS) error {
-	dir, err := fs.ReadDir(files, ".")
+// SetShipped changes Options.Shipped, unless one of the dashboards is invalid. It is safe for concurrent use.
+func (s *Service) SetShipped(files fs.FS) error {
+	builtIn, err := fs.Sub(shipped, "shipped")
 	if err != nil {
 		return err
 	}
+	list, err := withShipped(nil, builtIn)
+	if err != nil {
+		return err
+	}
+	if s.o.OmitServerDashboards {
+		list = slices.DeleteFunc(list, func(e entry) bool { return slices.Contains(e.Tags, "strandline") })
+	}
+
+	if files != nil {
+		if list, err = withShipped(list, files); err != nil {
+			return err
+		}
+	}
+	s.shipped.Store(&list)
+	return nil
+}
+
+// withShipped adds the dashboards in the root directory of files to a list. They replace those with the same ID.
+func withShipped(list []entry, files fs.FS) ([]entry, error) {
+	dir, err := fs.ReadDir(files, ".")
+	if err != nil {
+		return nil, err
+	}
+
 	for _, d := range dir {
 		name := d.Name()
 		id, isDashboard := idOf(name)
@@ -105,20 +118,21 @@ func (s *Service) addShipped(files fs.FS) error {
 			continue
 		}
 		if !validID(id) {
-			return fmt.Errorf("%s: %w: rename the file", name, ErrBadID)
+			return nil, fmt.Errorf("%s: %w: rename the file", name, ErrBadID)
 		}
+
 		text, err := fs.ReadFile(files, name)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		e, err := entryOf(id, fromShipped, name, text)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		s.shipped = slices.DeleteFunc(s.shipped, func(other entry) bool { return other.ID == id })
-		s.shipped = append(s.shipped, e)
+		list = slices.DeleteFunc(list, func(other entry) bool { return other.ID == id })
+		list = append(list, e)
 	}
-	return nil
+	return list, nil
 }
 
 // SetFolder changes Options.Folder. Safe for concurrent use.
@@ -161,7 +175,7 @@ func (s *teamService) list() ([]entry, error) {
 		byID[e.ID] = e
 		list = append(list, e)
 	}
-	for _, e := range s.shipped {
+	for _, e := range *s.shipped.Load() {
 		if _, hidden := byID[e.ID]; !hidden {
 			list = append(list, e)
 		}
@@ -224,7 +238,7 @@ func (s *teamService) find(id string) (entry, error) {
 	if r, ok := s.set.Get(id); ok {
 		return s.withOwner(storedEntry(&r)), nil
 	}
-	for _, e := range s.shipped {
+	for _, e := range *s.shipped.Load() {
 		if e.ID == id {
 			return e, nil
 		}

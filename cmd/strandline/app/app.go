@@ -186,7 +186,7 @@ func (in *instance) serve(ctx context.Context) error {
 	var pollReady <-chan time.Time
 	retired := make(chan struct{})
 	defaultsKnown := make(chan error, 1)
-	var defaultsChanged <-chan struct{}
+	var defaultsChanged, savedFilesChanged <-chan struct{}
 	pollFiles := time.Tick(in.env.cfg.AutoReloadInterval)
 	for started := in.startup.done; ; {
 		select {
@@ -202,6 +202,9 @@ func (in *instance) serve(ctx context.Context) error {
 			var stopWatch func()
 			defaultsChanged, stopWatch = store.watchDefaults()
 			defer stopWatch()
+			savedFilesChanged, stopWatch = wiring.WatchSavedFiles(store.db)
+			defer stopWatch()
+			in.updateEmbeddedFiles() // They may have arrived before the watch began.
 			defer wiring.Background(func(ctx context.Context) { defaultsKnown <- store.awaitDefaults(ctx) })()
 			defer wiring.Background(func(ctx context.Context) { in.front.keepResourceIdentity(ctx, in.env.cfg) })()
 		case err := <-defaultsKnown:
@@ -212,6 +215,8 @@ func (in *instance) serve(ctx context.Context) error {
 			in.updateStoreDefaults()
 		case <-defaultsChanged:
 			in.updateStoreDefaults()
+		case <-savedFilesChanged:
+			in.updateEmbeddedFiles()
 		case <-retired:
 			return in.stop("removed from the cluster")
 		case <-pollReady:

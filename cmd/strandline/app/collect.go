@@ -83,7 +83,7 @@ func (f *collectFeature) startTasks(*services) (stop func()) { return f.Close }
 
 func (f *collectFeature) reload(s *services, c *settings) {
 	parser, defaults := ruleDefaults(c.Config)
-	groups := withoutUnchangedCopies(c.groups)
+	groups := slices.Concat(withoutUnchangedCopies(c.groups), s.embeddedFiles.groups)
 	s.ownSeries.restrictBuiltInAlerts(groups)
 	f.Reload(c.collection, collect.Rules{Groups: groups, Parser: parser, Defaults: defaults})
 }

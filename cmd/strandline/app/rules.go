@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -19,7 +20,6 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/rules"
-	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -50,11 +50,7 @@ func loadRules(c *config.Config) ([]rules.GroupSpec, error) {
 		}
 		groups = append(groups, own...)
 	}
-	own, err := slo.Groups(c.Objectives, p)
-	if err != nil {
-		return nil, err
-	}
-	more, err := rules.Specs(sloFile, own, p, d)
+	more, err := wiring.SLOGroups(c.Objectives, p, d)
 	return append(groups, more...), err
 }
 
@@ -162,7 +158,7 @@ func (r *ruleFeature) reload(s *services, c *settings) {
 		s.updateOwners(context.Background())
 	}
 	s.Rules.Catalog.SetDefaults(ruleDefaults(c.Config))
-	s.SLO.Set(c.Objectives)
+	s.SLO.Set(slices.Concat(c.Objectives, s.embeddedFiles.objectives))
 }
 
 // checkCluster is wiring.Extensions.CheckCluster.

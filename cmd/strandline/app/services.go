@@ -25,14 +25,15 @@ type services struct {
 	assignment *assign.Member // nil in standalone mode
 	collector  *collect.Collector
 
-	standby     standbyFeature
-	node        nodeFeature
-	admin       adminFeature
-	tenants     tenantFeature
-	remoteWrite remoteWriteFeature
-	ownSeries   ownSeriesFeature
-	rules       ruleFeature
-	collection  collectFeature
+	standby       standbyFeature
+	node          nodeFeature
+	admin         adminFeature
+	tenants       tenantFeature
+	remoteWrite   remoteWriteFeature
+	ownSeries     ownSeriesFeature
+	embeddedFiles embeddedFilesFeature
+	rules         ruleFeature
+	collection    collectFeature
 }
 
 // newServices returns services of which nothing is running yet.
@@ -58,6 +59,7 @@ func (s *services) features() (first, early, last []feature) {
 	}
 	last = []feature{
 		dashboardFeature{},
+		&s.embeddedFiles, // Its reload loads groups and SLOs for those of the rules and the collection.
 		&s.rules,
 		liveFeature{},
 		manualFeature{},

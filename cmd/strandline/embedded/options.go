@@ -24,7 +24,8 @@ type Options struct {
 	GatherInterval time.Duration
 
 	// Files has Prometheus rule files in the directory rules, dashboards in the directory dashboards, and SLOs in the
-	// file slo.yml. It is usually an embed.FS. Users can add more of each in the web UI.
+	// file slo.yml. It is usually an embed.FS. Users can add more of each in the web UI. The data directory keeps a
+	// copy, which the strandline binary uses if it opens that directory.
 	Files fs.FS
 	// OnAlert is called when an alert starts firing and when it resolves. That includes the built-in alerts about
 	// Strandline itself, such as a full disk. Within about a minute of a restart, it is called again for the alerts that still fire.

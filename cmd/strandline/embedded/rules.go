@@ -2,7 +2,6 @@ package embedded
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -19,15 +18,11 @@ import (
 func loadRules(o *Options) ([]rules.GroupSpec, []slo.Objective, error) {
 	p := query.NewParser(&query.Options{})
 	defaults := rules.Defaults{Interval: ruleInterval}
-	objectives, err := loadSLOs(o.Files, p)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", sloFile, err)
-	}
-	generated, err := slo.Groups(objectives, p)
+	objectives, err := wiring.LoadSLOs(o.Files, p)
 	if err != nil {
 		return nil, nil, err
 	}
-	groups, err := rules.Specs(rules.SLOFile, generated, p, defaults)
+	groups, err := wiring.SLOGroups(objectives, p, defaults)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -18,7 +18,9 @@ const checkoutSLO = `
   labels: {team: shop}
 `
 
-func sloFiles(text string) fstest.MapFS { return fstest.MapFS{sloFile: {Data: []byte("slo:" + text)}} }
+func sloFiles(text string) fstest.MapFS {
+	return fstest.MapFS{"slo.yml": {Data: []byte("slo:" + text)}}
+}
 
 func TestSLOsFromFiles(t *testing.T) {
 	db := open(t, t.TempDir(), Options{Files: sloFiles(checkoutSLO + "- {name: payments, target: 99, error-ratio: 'sum(rate(failures_total[$window]))'}")})
@@ -40,7 +42,7 @@ func TestInvalidSLOs(t *testing.T) {
 		"document":        checkoutSLO + "---\nslo:" + checkoutSLO,
 	} {
 		_, err := Open(t.TempDir(), &Options{Files: sloFiles(text)})
-		require.ErrorContains(t, err, sloFile)
+		require.ErrorContains(t, err, "slo.yml")
 		require.ErrorContains(t, err, want)
 	}
 }

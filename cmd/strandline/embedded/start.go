@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -69,6 +70,12 @@ func (db *DB) start(dir string, o *Options) error {
 		defer db.notifier.close()
 		return errors.Join(err, db.core.ShutdownServer(), db.core.Close())
 	}
+
+	// A full disk must not keep the program from starting.
+	if err := wiring.SaveFiles(context.Background(), storage, o.Files); err != nil {
+		db.log.Warn("failed to save a copy of Options.Files; the strandline binary would not run their current rules and SLOs", "err", err)
+	}
+
 	db.core.Rules.Catalog.SetDefaults(db.core.Query.Parser(), rules.Defaults{Interval: ruleInterval})
 	db.core.Rules.Catalog.SetConfigured(groups)
 	db.core.SLO.Set(objectives)

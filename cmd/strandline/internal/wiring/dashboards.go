@@ -14,7 +14,7 @@ type dashboardFeature struct {
 
 func (f *dashboardFeature) Start(c *Core) (err error) {
 	o := &dashboards.Options{Store: c.documents(), Import: rejectImport, Export: rejectExport}
-	if o.Shipped, err = hostDashboards(c.o.Files); err != nil {
+	if o.Shipped, err = DashboardsOf(c.o.Files); err != nil {
 		return err
 	}
 	f.Service, err = dashboards.New(extend(c.ext.Dashboards, o))

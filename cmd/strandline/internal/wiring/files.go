@@ -59,8 +59,8 @@ func LoadRules(files fs.FS, p parser.Parser, defaults rules.Defaults) (groups []
 	return groups, errors.Join(invalid...)
 }
 
-// hostDashboards returns the dashboards directory of Options.Files, or nil if there is none.
-func hostDashboards(files fs.FS) (fs.FS, error) {
+// DashboardsOf returns the dashboards directory of Options.Files, or nil if there is none.
+func DashboardsOf(files fs.FS) (fs.FS, error) {
 	if !hasDir(files, dashboardsDir) {
 		return nil, nil
 	}

@@ -1,4 +1,4 @@
-package embedded
+package wiring
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/server/textfile"
 )
@@ -34,11 +35,11 @@ type sloDefinition struct {
 	Labels     map[string]string    `yaml:"labels"`
 }
 
-// loadSLOs returns the SLOs in files, which may be nil, or all their errors.
-func loadSLOs(files fs.FS, p parser.Parser) (objectives []slo.Objective, _ error) {
+// LoadSLOs returns the SLOs in files, which may be nil, or all their errors.
+func LoadSLOs(files fs.FS, p parser.Parser) (objectives []slo.Objective, _ error) {
 	definitions, err := readSLOs(files)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", sloFile, err)
 	}
 
 	var invalid []error
@@ -53,7 +54,19 @@ func loadSLOs(files fs.FS, p parser.Parser) (objectives []slo.Objective, _ error
 		}
 		objectives = append(objectives, o)
 	}
-	return objectives, errors.Join(invalid...)
+	if len(invalid) > 0 {
+		return nil, fmt.Errorf("%s: %w", sloFile, errors.Join(invalid...))
+	}
+	return objectives, nil
+}
+
+// SLOGroups returns the rule groups that evaluate SLOs.
+func SLOGroups(objectives []slo.Objective, p parser.Parser, defaults rules.Defaults) ([]rules.GroupSpec, error) {
+	generated, err := slo.Groups(objectives, p)
+	if err != nil {
+		return nil, err
+	}
+	return rules.Specs(rules.SLOFile, generated, p, defaults)
 }
 
 func readSLOs(files fs.FS) ([]sloDefinition, error) {

@@ -1,0 +1,113 @@
+package app
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/server/slo"
+)
+
+// embeddedFilesFeature continues the rules, SLOs and dashboards of a program that has used the data with package embedded.
+// The groups keep their identity, so their alerts continue too. Only the main loop uses its fields.
+type embeddedFilesFeature struct {
+	featureDefaults
+	archive    []byte // as of the last reload
+	groups     []rules.GroupSpec
+	objectives []slo.Objective
+}
+
+func (f *embeddedFilesFeature) reload(s *services, c *settings) {
+	*f = embeddedFilesFeature{archive: wiring.SavedArchive(s.store.db)}
+	if len(f.archive) == 0 {
+		return
+	}
+
+	// The server must start even if it cannot use them, because the operator cannot edit these files.
+	if err := f.load(s, c); err != nil {
+		s.env.log.Error("failed to load some files of the program that embedded this data; "+
+			"add corrected copies to rule-files, slo and dashboards, and set embedded-files to false", "err", err)
+	}
+	if len(f.groups) > 0 {
+		s.env.log.Info("evaluating the rules and SLOs of the program that embedded this data; "+
+			"set alertmanagers to deliver their alerts, or embedded-files to false to stop them", "groups", len(f.groups), "slos", len(f.objectives))
+	}
+}
+
+func (f *embeddedFilesFeature) load(s *services, c *settings) error {
+	hasOwnFiles := s.env.host.Files != nil
+	if !c.EmbeddedFiles {
+		if hasOwnFiles {
+			return nil
+		}
+		return s.Dashboards.SetShipped(nil)
+	}
+
+	files, err := zip.NewReader(bytes.NewReader(f.archive), int64(len(f.archive)))
+	if err != nil {
+		return err
+	}
+	sloErr := f.loadSLOs(files, c)
+
+	// Config.Files is the current version of the rules and dashboards, but its SLOs are not read.
+	if hasOwnFiles {
+		return sloErr
+	}
+
+	dashboards, dashboardErr := wiring.DashboardsOf(files)
+	if dashboardErr == nil {
+		dashboardErr = s.Dashboards.SetShipped(dashboards)
+	}
+	return errors.Join(sloErr, f.loadRules(files, c), dashboardErr)
+}
+
+// loadSLOs adds the SLOs whose names are not configured.
+func (f *embeddedFilesFeature) loadSLOs(files fs.FS, c *settings) error {
+	p, defaults := ruleDefaults(c.Config)
+	objectives, err := wiring.LoadSLOs(files, p)
+	if err != nil {
+		return err
+	}
+	objectives = slices.DeleteFunc(objectives, func(saved slo.Objective) bool {
+		return slices.ContainsFunc(c.Objectives, func(o slo.Objective) bool { return o.Name == saved.Name })
+	})
+
+	groups, err := wiring.SLOGroups(objectives, p, defaults)
+	if err != nil {
+		return err
+	}
+	f.objectives = objectives
+	f.groups = append(f.groups, groups...)
+	return nil
+}
+
+// loadRules adds the valid groups whose names are not in rule-files.
+func (f *embeddedFilesFeature) loadRules(files fs.FS, c *settings) error {
+	p, defaults := ruleDefaults(c.Config)
+	groups, err := wiring.LoadRules(files, p, defaults)
+	if errors.Is(err, wiring.ErrNoFiles) {
+		return nil
+	}
+
+	for _, saved := range groups {
+		replaces := func(g rules.GroupSpec) bool {
+			return g.Name == saved.Name && g.File != selfAlertsFile && g.File != sloFile
+		}
+		if !slices.ContainsFunc(c.groups, replaces) {
+			f.groups = append(f.groups, saved)
+		}
+	}
+	return err
+}
+
+// updateEmbeddedFiles applies the saved files if they have changed. A new node or standby receives them after it has started.
+func (in *instance) updateEmbeddedFiles() {
+	s := in.services
+	if !bytes.Equal(s.embeddedFiles.archive, wiring.SavedArchive(s.store.db)) {
+		s.apply(in.settings)
+	}
+}
