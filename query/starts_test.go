@@ -214,18 +214,18 @@ func TestWrongStarts(t *testing.T) {
 		from = end - 10*scrapeMs
 	)
 	for name, c := range map[string]struct {
-		start    func(t int64) int64
-		want     float64
-		overlaps bool
+		start   func(t int64) int64
+		want    float64
+		warning string
 	}{
 		"far in the past":          {start: func(int64) int64 { return 1 }, want: 100},
 		"at the window's start":    {start: func(int64) int64 { return from }, want: 100},
 		"in the future":            {start: func(int64) int64 { return weekEnd + dayMs }, want: 100},
 		"equal to the timestamp":   {start: func(t int64) int64 { return t }, want: 100},
 		"declared after upgrade":   {start: func(t int64) int64 { return (t - from) / (6 * scrapeMs) * deltaEpoch }, want: 100},
-		"drifting in the past":     {start: func(t int64) int64 { return t - dayMs }, want: 100, overlaps: true},
+		"drifting in the past":     {start: func(t int64) int64 { return t - dayMs }, want: 100, warning: "overlaps"},
 		"inside the window":        {start: func(int64) int64 { return from + 1 }, want: 1090},
-		"restarts at every sample": {start: func(t int64) int64 { return t - 1 }, want: 10450},
+		"restarts at every sample": {start: func(t int64) int64 { return t - 1 }, want: 10450, warning: "counted from 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newCounterStore(t)
@@ -240,7 +240,8 @@ func TestWrongStarts(t *testing.T) {
 				for _, o := range []*query.Options{nil, {DelayedNameRemoval: true}} {
 					got, notes := instantValues(t, s.engine(o), "increase(x_total[5m])", end, "")
 					require.InDelta(t, c.want, got[""], 1e-9)
-					require.Equal(t, c.overlaps, notes != "[]", "annotations %s, fallback %v", notes, o != nil)
+					require.Equal(t, c.warning != "", notes != "[]", "annotations %s, fallback %v", notes, o != nil)
+					require.Contains(t, notes, c.warning)
 				}
 				s.compact()
 			}

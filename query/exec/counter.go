@@ -56,6 +56,7 @@ func (k *counterKernel) compute(w *windows, out []float64) {
 	case !k.readsDeltas || !k.kinds.Reset(w.t, w.st, w.declared):
 		k.withResets(w, out)
 		k.noteOverlaps(w, func(_, _ int32) deltas.Kind { return deltas.Cumulative })
+		k.noteMovingStart(w)
 		k.noteMissingStarts(w)
 	case k.kinds.AllDeltas():
 		k.ofDeltas(w, out)
@@ -63,6 +64,7 @@ func (k *counterKernel) compute(w *windows, out []float64) {
 	default:
 		k.byKind(w, out)
 		k.noteOverlaps(w, k.kinds.Kind)
+		k.noteMovingStart(w)
 		k.noteLongDeltas(w)
 		k.noteMissingStarts(w)
 	}
@@ -146,6 +148,19 @@ func (k *counterKernel) noteMissingStarts(w *windows) {
 		}
 		if deltas.MayLackStarts(w.declared, w.metric, w.t[lo:hi], w.v[lo:hi]) {
 			k.warn(w, deltas.AmbiguousWarning(w.metric))
+			return
+		}
+	}
+}
+
+// noteMovingStart warns if a window has cumulative samples whose start timestamps are probably wrong.
+func (k *counterKernel) noteMovingStart(w *windows) {
+	if !k.readsDeltas || !deltas.HasMovingStart(w.t, w.st, w.v) {
+		return
+	}
+	for i, lo := range w.lo {
+		if hi := w.hi[i]; deltas.HasMovingStart(w.t[lo:hi], w.st[lo:hi], w.v[lo:hi]) {
+			k.warn(w, deltas.MovingStartWarning(w.metric))
 			return
 		}
 	}

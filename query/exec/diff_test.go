@@ -158,7 +158,10 @@ func (c *comparison) checkResult(where, expr string, at times, got *query.Result
 	if diff := difference(got.Value, want.Value, anyOrder); diff != "" && !c.varies(expr, at, want) {
 		c.t.Errorf("%s: %s %+v: %s\ngot  %.2000v\nwant %.2000v", where, expr, at, diff, got.Value, want.Value)
 	}
-	if g, w := notes(got.Result, expr), notes(want, expr); !slices.Equal(g, w) {
+
+	// Prometheus lacks this warning. TestDeltasAgreeWithFallback checks it.
+	ownNotes := slices.DeleteFunc(notes(got.Result, expr), func(note string) bool { return strings.Contains(note, "each was counted from 0") })
+	if g, w := ownNotes, notes(want, expr); !slices.Equal(g, w) {
 		c.t.Errorf("%s: %s %+v: notes %q, want %q", where, expr, at, g, w)
 	}
 }

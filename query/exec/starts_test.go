@@ -191,7 +191,8 @@ func TestDeltasAgreeWithFallback(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 9))
 		db := storeWithStarts(t, r, contiguousStarts, gappedStarts, cumulativeStarts, arbitraryStarts,
 			recordedStarts(contiguousStarts, temporality.Delta, 0), recordedStarts(arbitraryStarts, temporality.Delta, 0),
-			recordedStarts(gappedStarts, temporality.Delta, 0.1), recordedStarts(arbitraryStarts, temporality.Unspecified, 0.1))
+			recordedStarts(gappedStarts, temporality.Delta, 0.1), recordedStarts(arbitraryStarts, temporality.Unspecified, 0.1),
+			asCumulative(arbitraryStarts))
 		c := newComparison(t, db, evaluations{})
 		prometheus, err := query.New(db, &query.Options{DelayedNameRemoval: true}) // which always falls back
 		if err != nil {

@@ -17,6 +17,8 @@ var (
 		"use a longer range, or a separate metric name if the series is cumulative")
 	errCountedInFull = errors.New("has a delta that covers more time than the range, and was counted in full; " +
 		"unless its sender was idle, the result is too high: use a range of at least the export interval")
+	errMovingStart = errors.New("is cumulative, but consecutive samples have new start timestamps, so each was counted from 0; " +
+		"unless it has restarted each time, the result is too high: make the sender keep the start timestamp or omit it")
 	errSubquery = errors.New("has deltas, which a subquery passes to rate, irate or increase as if they were a cumulative counter; " +
 		"apply the function directly to the selector, as in sum(rate(x[5m]))")
 )
@@ -29,11 +31,14 @@ func Warning(metric string, reason error) error {
 // AmbiguousWarning returns the annotation for an Ambiguous window.
 func AmbiguousWarning(metric string) error { return Warning(metric, errAmbiguous) }
 
+// MovingStartWarning returns the annotation for a window for which HasMovingStart is true.
+func MovingStartWarning(metric string) error { return Warning(metric, errMovingStart) }
+
 // SubqueryWarning returns the annotation for the rate of a subquery that returns deltas.
 func SubqueryWarning(metric string) error { return Warning(metric, errSubquery) }
 
 // IsWarning reports whether an annotation, which may be from another node, is a warning of this package.
 func IsWarning(text string) bool {
-	reasons := []error{errAmbiguous, errProrated, errCountedInFull, errSubquery}
+	reasons := []error{errAmbiguous, errProrated, errCountedInFull, errMovingStart, errSubquery}
 	return slices.ContainsFunc(reasons, func(reason error) bool { return strings.HasSuffix(text, reason.Error()) })
 }

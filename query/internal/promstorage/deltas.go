@@ -1,6 +1,7 @@
 package promstorage
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/deltas"
 	"github.com/strandline-db/strandline/query/internal/functions"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // The Prometheus engine has one function table per process, so there is no other way to make the
@@ -38,6 +41,7 @@ type deltaState struct {
 	current  *iterator // the engine evaluates all steps of one series before it reads the next
 	series   *series   // the series that declared applies to
 	declared deltas.Declaration
+	isPlain  bool // no window of the series needs to be classified
 	metadata deltas.Lookup
 	kinds    deltas.Series
 	terms    deltas.Terms
@@ -56,8 +60,44 @@ func (f *deltaFunction) call(scalars []promql.Vector, matrix promql.Matrix, args
 	if state.series != state.current.src {
 		state.series = state.current.src
 		state.declared = state.metadata.Declared(set.selection.q.source.Reader, matrix[0].Metric.Get(commonmodel.MetricNameLabel))
+		state.isPlain = !state.declared.MayHaveDeltas() && hasOneCumulativeStart(state.current.cols)
 	}
-	switch f.classify(state, &matrix[0]) {
+	if state.isPlain {
+		return f.ofCumulative(scalars, matrix, args, enh)
+	}
+
+	kind := f.classify(state, &matrix[0])
+	hasMovingStart := state.hasMovingStart(matrix[0].Floats)
+	out, notes := f.ofKind(kind, state, scalars, matrix, args, enh)
+	if hasMovingStart {
+		notes.Add(deltas.MovingStartWarning(state.metadata.Metric()))
+	}
+	return out, notes
+}
+
+// hasOneCumulativeStart reports whether a series has only floats, which have no start timestamp or the same cumulative one.
+func hasOneCumulativeStart(c *model.Columns) bool {
+	start := cmp.Or(c.ST...)
+	isCumulative := start == 0 || temporality.Of(start) == temporality.Cumulative
+	return len(c.Hist) == 0 && isCumulative && !slices.ContainsFunc(c.ST, func(st int64) bool { return st != 0 && st != start })
+}
+
+// hasMovingStart is deltas.HasMovingStart for the window that has just been classified.
+func (s *deltaState) hasMovingStart(floats []promql.FPoint) bool {
+	if len(s.st) != len(floats) {
+		return false
+	}
+
+	s.v = s.v[:0]
+	for _, p := range floats {
+		s.v = append(s.v, p.F)
+	}
+	return deltas.HasMovingStart(s.t, s.st, s.v)
+}
+
+// ofKind computes a window as its kind requires.
+func (f *deltaFunction) ofKind(kind deltas.Kind, state *deltaState, scalars []promql.Vector, matrix promql.Matrix, args parser.Expressions, enh *promql.EvalNodeHelper) (promql.Vector, annotations.Annotations) {
+	switch kind {
 	case deltas.Deltas:
 		return f.ofDeltas(state, matrix[0], args, enh)
 	case deltas.Changed:
