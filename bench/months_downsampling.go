@@ -98,7 +98,8 @@ func downsample(ctx context.Context, dir string) (err error) {
 		if err := errors.Join(db.Maintain(ctx), db.Flush(ctx)); err != nil {
 			return err
 		}
-		if unchanged++; blockBytes(db) != size {
+		unchanged++
+		if blockBytes(db) != size {
 			unchanged = 0
 		}
 	}

@@ -146,7 +146,9 @@ func TestRetentionRules(t *testing.T) {
 		configured := map[string][]model.RetentionRule{"n1": rules, "n2": rules, "n3": rules}
 		c := emptyTrio(t, Options{}, nil)
 		c.engine = func(name string, o *engine.Options) {
-			o.Clock, o.Retention, o.RetentionRules = clk, 10*day, configured[name]
+			o.Clock = clk
+			o.Retention = 10*day
+			o.RetentionRules = configured[name]
 		}
 		expire := func(series string, keep time.Duration) {
 			for _, s := range series {

@@ -36,7 +36,9 @@ func (m *merger) reset() {
 	m.hist, m.intervals = m.hist[:0], m.intervals[:0]
 	m.starts, m.inOrder = m.starts[:0], false
 	m.omitStart = 0
-	m.overwritten, m.deduped, m.deleted = 0, 0, 0
+	m.overwritten = 0
+	m.deduped = 0
+	m.deleted = 0
 }
 
 // begin starts the next source. Inside one source a histogram is newer than a

@@ -216,7 +216,8 @@ func (r *windowReader) addInterval(iv *rollup.Interval) bool {
 	stats.Count, stats.Resets = 0, 1 // a gauge may have dropped its decreases
 	gauge, irregular := iv.Flags&rollup.Gauge != 0, iv.Irregular()
 	for i, n := range iv.N {
-		if stats.Count += int(n); n > 1 {
+		stats.Count += int(n)
+		if n > 1 {
 			r.noteEstimate(model.Estimate{MinT: iv.T[i] + 1, MaxT: iv.T[i+1] - 1, Last: iv.V[i], Gauge: gauge, Irregular: irregular})
 		}
 	}

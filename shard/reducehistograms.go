@@ -42,8 +42,13 @@ type histogramReducer struct {
 func (r *histogramReducer) reset(dec *chunk.Decoder, dst *model.Columns, w *model.Windows, stale []int64) {
 	r.windows.Reset(dst, w)
 	dst.NoStaleMarkers = false
-	r.dec, r.dst, r.need, r.stale = dec, dst.Histograms, w.Need, stale
-	r.omitted, r.hasPrevious, r.adjacent = false, false, false
+	r.dec = dec
+	r.dst = dst.Histograms
+	r.need = w.Need
+	r.stale = stale
+	r.omitted = false
+	r.hasPrevious = false
+	r.adjacent = false
 	r.starts = w.Starts != model.NoStarts
 }
 
@@ -208,7 +213,8 @@ func (r *histogramReducer) addCell(from, to int, starts bool) error {
 		i = keepFrom
 	}
 	for samples := int64(0); i < to; i++ {
-		if samples++; r.counts != nil {
+		samples++
+		if r.counts != nil {
 			samples += r.counts[i] - 1
 		}
 		// The last row of each layout is kept so that query statistics weigh omitted rows correctly.
@@ -218,7 +224,9 @@ func (r *histogramReducer) addCell(from, to int, starts bool) error {
 		if err := r.appendRow(i, starts && i == from); err != nil {
 			return err
 		}
-		r.dst.N, r.omitted, samples = append(r.dst.N, int32(samples)), r.omitted || samples > 1, 0
+		r.dst.N = append(r.dst.N, int32(samples))
+		r.omitted = r.omitted || samples > 1
+		samples = 0
 	}
 	return nil
 }

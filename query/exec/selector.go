@@ -464,7 +464,9 @@ func (s *selector) drain(ctx context.Context, r *reading) error {
 		s.count(r, out)
 		n, _ := slices.BinarySearch(c.T, s.when.at(to)-s.width+1)
 		c.Drained += w.count(0, int32(n))
-		c.T, c.V, c.N = slices.Delete(c.T, 0, n), slices.Delete(c.V, 0, n), slices.Delete(c.N, 0, min(n, len(c.N)))
+		c.T = slices.Delete(c.T, 0, n)
+		c.V = slices.Delete(c.V, 0, n)
+		c.N = slices.Delete(c.N, 0, min(n, len(c.N)))
 		c.ST = slices.Delete(c.ST, 0, min(n, len(c.ST)))
 		w.from = to
 	}

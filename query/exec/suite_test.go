@@ -28,7 +28,9 @@ import (
 func TestBuiltin(t *testing.T) {
 	o := engineOpts(promqltest.DefaultMaxSamplesPerQuery)
 	b := &beside{t: t, by: evaluations{}, histograms: map[string]string{}}
-	o.EnableDelayedNameRemoval, o.UseStartTimestamps, o.EnablePerStepStats = true, true, false
+	o.EnableDelayedNameRemoval = true
+	o.UseStartTimestamps = true
+	o.EnablePerStepStats = false
 	b.expected = promql.NewEngine(o)
 	promqltest.RunBuiltinTestsWithStorage(t, b, func(tb testing.TB) storage.Storage {
 		b.file = path.Base(tb.Name())

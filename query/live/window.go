@@ -112,7 +112,9 @@ func (w *window) trim(t int64) int {
 		w.deleteFloats(0, upTo(w.ts, t-1))
 		w.compactStarts()
 		if len(w.ts) == 0 {
-			w.ts, w.vs, w.stale = nil, nil, 0
+			w.ts = nil
+			w.vs = nil
+			w.stale = 0
 			w.starts = nil
 		}
 	}

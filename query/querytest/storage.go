@@ -74,14 +74,18 @@ func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, st, t int64, v 
 	b := &a.b
 	bs := model.BatchSeries{Key: model.AppendKey(nil, ls), From: len(b.T), HFrom: len(b.Hist), EFrom: len(b.Exemplars)}
 	if h == nil && fh == nil {
-		b.T, b.V, b.ST = append(b.T, t), append(b.V, v), append(b.ST, st)
+		b.T = append(b.T, t)
+		b.V = append(b.V, v)
+		b.ST = append(b.ST, st)
 	} else {
 		b.Hist = append(b.Hist, copyHist(model.HistogramSample{T: t, ST: st, H: h, FH: fh}))
 	}
 	for _, e := range o.Exemplars {
 		b.Exemplars = append(b.Exemplars, model.Exemplar{T: e.Ts, Value: e.Value, Labels: model.AppendKey(nil, e.Labels)})
 	}
-	bs.To, bs.HTo, bs.ETo = len(b.T), len(b.Hist), len(b.Exemplars)
+	bs.To = len(b.T)
+	bs.HTo = len(b.Hist)
+	bs.ETo = len(b.Exemplars)
 	b.Series = append(b.Series, bs)
 	return 0, nil
 }

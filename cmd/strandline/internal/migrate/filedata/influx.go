@@ -174,7 +174,8 @@ func (p *influxParser) directive(line []byte) error {
 		p.inDDL = string(name) == "DDL"
 	case "CONTEXT-DATABASE":
 		err = p.parseChunk()
-		if p.context.db = argument; !p.o.OmitDB {
+		p.context.db = argument
+		if !p.o.OmitDB {
 			p.text.DB = argument
 		}
 	case "CONTEXT-RETENTION-POLICY":
