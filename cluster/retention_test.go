@@ -147,7 +147,7 @@ func TestRetentionRules(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
 		c.engine = func(name string, o *engine.Options) {
 			o.Clock = clk
-			o.Retention = 10*day
+			o.Retention = 10 * day
 			o.RetentionRules = configured[name]
 		}
 		expire := func(series string, keep time.Duration) {
