@@ -2,6 +2,7 @@ package dash
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -35,7 +36,7 @@ type gauges struct {
 	maxSeries int // of a selection; 0: no limit
 	windows   *windows
 
-	step, lookback, now int64 // milliseconds
+	step, lookback, now, maxInterval int64 // milliseconds
 
 	table       *table
 	groups      map[string]*gaugeGroup // by labels
@@ -90,7 +91,20 @@ func (c *cell) merge(other cell, reduce string) {
 // combineGauges returns the groups of an aggregation, and the combination of all series.
 func (d *Dash) combineGauges(ctx context.Context, a aggregation, w *windows) (*result, error) {
 	d.q.Used(a.selector, query.SourceQuery)
+	res, err := d.combineGaugesWithin(ctx, a, w, hourlyInterval)
+	if errors.Is(err, errSparseSeries) {
+		return d.combineGaugesWithin(ctx, a, w, dailyInterval)
+	}
+	return res, err
+}
+
+// errSparseSeries means that a series may have a longer interval than hourlyInterval.
+var errSparseSeries = errors.New("a series has only isolated samples")
+
+// combineGaugesWithin is combineGauges for series whose samples are at most maxInterval apart.
+func (d *Dash) combineGaugesWithin(ctx context.Context, a aggregation, w *windows, maxInterval int64) (*result, error) {
 	g := &gauges{
+		maxInterval: maxInterval,
 		aggregation: a, reader: d.r, maxSeries: d.q.Options().MaxSeries, windows: w,
 		step: instantStep(w), lookback: d.o.Lookback.Milliseconds(), now: d.o.Clock.Now().UnixMilli(),
 		table: d.newTable(ctx), groups: map[string]*gaugeGroup{},
@@ -122,7 +136,7 @@ func instantStep(w *windows) int64 {
 func (g *gauges) addBatch(ctx context.Context) error {
 	// The samples around the instants show whether a series continues.
 	hold := max(g.lookback, g.step)
-	margin := max(maxInterval, hold)
+	margin := max(g.maxInterval, hold)
 	seen := observation{from: g.instants[0] - margin, now: g.now, hold: hold}
 	if err := g.read(ctx, seen.from, min(g.instants[len(g.instants)-1]+margin, g.now)); err != nil {
 		return err
@@ -188,7 +202,11 @@ func (g *gauges) addSeries(series model.Series) error {
 	if err != nil {
 		return err
 	}
-	for r := range runsOf(c.T, c.V, g.lookback) {
+	for r := range runsOf(c.T, c.V, g.lookback, g.maxInterval) {
+		if g.maxInterval == hourlyInterval && g.isIsolated(r) {
+			return errSparseSeries
+		}
+
 		g.addSamples(group, c.T[r.from:r.to-1], c.V[r.from:r.to-1], r.last)
 		g.runs = append(g.runs, &gaugeRun{run: r, value: c.V[r.to-1], group: group})
 		if err := g.memory.Add(2 * int(unsafe.Sizeof(gaugeRun{}))); err != nil {
@@ -196,6 +214,12 @@ func (g *gauges) addSeries(series model.Series) error {
 		}
 	}
 	return nil
+}
+
+// isIsolated reports whether a run is a single sample, although the read would have shown its neighbors.
+func (g *gauges) isIsolated(r run) bool {
+	isWithinBatch := r.last > g.instants[0]-g.step && r.last <= g.instants[len(g.instants)-1]
+	return r.interval == 0 && !r.hasMarker && isWithinBatch && r.last+g.lookback < g.now
 }
 
 func columnsBytes(c *model.Columns) int {

@@ -123,7 +123,7 @@ func newestOf(c *model.Columns, lookback int64) (_ latest, last *run) {
 		}
 	}
 
-	for r := range runsOf(times, values, lookback) {
+	for r := range runsOf(times, values, lookback, hourlyInterval) {
 		last = &r
 	}
 	switch {

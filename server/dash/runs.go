@@ -3,7 +3,6 @@ package dash
 import (
 	"cmp"
 	"iter"
-	"math"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/value"
@@ -11,15 +10,15 @@ import (
 
 // All times in this file are in milliseconds. server/api/DESIGN.md describes the rules.
 const (
-	// maxInterval is the longest time between two samples of a run.
-	maxInterval = 65 * 60 * 1000
+	// The longest time between two samples of a run is hourlyInterval, or dailyInterval if some series is that sparse. Reads
+	// must look that far around each instant, so the longer one is slower.
+	hourlyInterval = 65 * 60 * 1000
+	dailyInterval  = 26 * 60 * 60 * 1000
 	// recentSpacings is the number of spacings that determine the interval. The last one alone can be short, because
 	// OpenTelemetry SDKs export once more when they shut down.
 	recentSpacings = 4
 	// deliveryDelay allows for the batching of collectors and remote write.
 	deliveryDelay = 10 * 1000
-	// backlogDelay is added if no series has reported, because their common sender is then more likely to be behind.
-	backlogDelay = 60 * 1000
 )
 
 // run is a sequence of samples of one series without a gap or a staleness marker.
@@ -35,7 +34,7 @@ type run struct {
 }
 
 // runsOf returns the runs of a series.
-func runsOf(t []int64, v []float64, lookback int64) iter.Seq[run] {
+func runsOf(t []int64, v []float64, lookback, maxInterval int64) iter.Seq[run] {
 	return func(yield func(run) bool) {
 		for from := 0; from < len(t); {
 			if value.IsStaleNaN(v[from]) {
@@ -44,7 +43,7 @@ func runsOf(t []int64, v []float64, lookback int64) iter.Seq[run] {
 			}
 
 			to := from + 1
-			for to < len(t) && !value.IsStaleNaN(v[to]) && !isGap(t, to, lookback) {
+			for to < len(t) && !value.IsStaleNaN(v[to]) && !isGap(t, to, lookback, maxInterval) {
 				to++
 			}
 
@@ -66,7 +65,7 @@ func runsOf(t []int64, v []float64, lookback int64) iter.Seq[run] {
 }
 
 // isGap reports whether the time before the sample at index i is too long for the previous sample to count.
-func isGap(t []int64, i int, lookback int64) bool {
+func isGap(t []int64, i int, lookback, maxInterval int64) bool {
 	spacing := t[i] - t[i-1]
 	if spacing <= lookback {
 		return false
@@ -91,14 +90,15 @@ type observation struct {
 
 // endRuns sets until in the runs of all series of a metric.
 func endRuns(runs []*run, o observation) {
-	newest := int64(math.MinInt64)
-	for _, r := range runs {
-		newest = max(newest, r.last)
+	if len(runs) == 0 {
+		return
 	}
+	newest := slices.MaxFunc(runs, func(a, b *run) int { return cmp.Compare(a.last, b.last) }).last
+	youngest := slices.MaxFunc(runs, func(a, b *run) int { return cmp.Compare(a.first, b.first) })
 
 	var overdue []*run
 	for _, r := range runs {
-		r.until = r.endWithoutSuccessor(o, newest)
+		r.until = r.endWithoutSuccessor(o, youngest.mayFollow(r, o))
 
 		// The clock cannot show that a sample is overdue, because all samples arrive with a delay.
 		if r.interval > 0 && (r.hasMarker || r.last+r.interval <= newest) {
@@ -108,8 +108,8 @@ func endRuns(runs []*run, o observation) {
 	endAtSuccessors(overdue, slices.Clone(runs), o)
 }
 
-// endWithoutSuccessor returns until for a run that no other replaces. newest is the time of the newest sample of all runs.
-func (r *run) endWithoutSuccessor(o observation, newest int64) int64 {
+// endWithoutSuccessor returns until for a run that no other replaces. isRedeployed reports that another run has started since it ended.
+func (r *run) endWithoutSuccessor(o observation, isRedeployed bool) int64 {
 	if r.hasMarker {
 		return r.marker
 	}
@@ -119,8 +119,8 @@ func (r *run) endWithoutSuccessor(o observation, newest int64) int64 {
 
 	due := r.last + r.interval
 	deadline := due + r.interval + deliveryDelay
-	if newest < due {
-		deadline += backlogDelay
+	if !isRedeployed { // Nothing distinguishes it from a sender with a backlog.
+		deadline = max(deadline, r.last+o.hold)
 	}
 	if o.now < deadline { // It may only be late.
 		return deadline

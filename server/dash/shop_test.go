@@ -107,6 +107,16 @@ func TestGaugesAreCombinedAtEachInstant(t *testing.T) {
 	}
 }
 
+func TestSparseGaugesAreCombined(t *testing.T) {
+	for _, interval := range []time.Duration{2 * time.Hour, 24 * time.Hour} {
+		f := newFixture(t, nil)
+		for i := range 3 {
+			f.addEvery(t, fmt.Sprintf(`stock{warehouse="%d"}`, i), 6*24*time.Hour+time.Duration(i)*10*time.Minute, 0, interval, 100)
+		}
+		require.Equal(t, []float64{300, 300, 300}, f.windows(t, "metric", "stock", "period", "3d", "granularity", "1d").values(), interval)
+	}
+}
+
 func TestRealtimeOmitsEndedSeriesButNotLateOnes(t *testing.T) {
 	const s = time.Second
 	type lifetime struct{ first, last time.Duration }
@@ -116,12 +126,13 @@ func TestRealtimeOmitsEndedSeriesButNotLateOnes(t *testing.T) {
 	}{
 		"late":             {[]lifetime{{602 * s, 2 * s}, {620 * s, 20 * s}}, 200.0},
 		"missed a sample":  {[]lifetime{{602 * s, 2 * s}, {633 * s, 33 * s}}, 200.0},
-		"ended":            {[]lifetime{{602 * s, 2 * s}, {645 * s, 45 * s}}, 100.0},
+		"backlog":          {[]lifetime{{602 * s, 2 * s}, {660 * s, 60 * s}}, 200.0},
+		"fewer instances":  {[]lifetime{{32 * s, 2 * s}, {645 * s, 45 * s}, {646 * s, 46 * s}}, 100.0},
 		"replaced":         {[]lifetime{{1 * s, 1 * s}, {616 * s, 16 * s}}, 100.0},
 		"added":            {[]lifetime{{1 * s, 1 * s}, {610 * s, 10 * s}}, 200.0},
 		"added with a lag": {[]lifetime{{8 * s, 8 * s}, {619 * s, 19 * s}}, 200.0},
-		"all late":         {[]lifetime{{660 * s, 60 * s}, {665 * s, 65 * s}}, 200.0},
-		"all ended":        {[]lifetime{{720 * s, 120 * s}, {725 * s, 125 * s}}, nil},
+		"all late":         {[]lifetime{{720 * s, 120 * s}, {725 * s, 125 * s}}, 200.0},
+		"all ended":        {[]lifetime{{900 * s, 300 * s}, {905 * s, 305 * s}}, nil},
 		"pushed once":      {[]lifetime{{602 * s, 2 * s}, {200 * s, 200 * s}}, 200.0},
 	} {
 		f := newFixture(t, nil)
