@@ -68,6 +68,7 @@ type targetState struct {
 	covered    uint64       // the scrapepage.Result.Number up to which the footprint has all series; 0 if there is none
 	markers    *model.Batch // inherited stale markers that have not been stored yet
 
+	hasSamples   bool // a successful scrape has been stored
 	metadataSize int
 	metadataTime time.Time // when the metadata was last stored
 }
@@ -113,8 +114,12 @@ func (t *term) commit(target *scrapeloop.Target, grant uint64, r *scrapepage.Res
 	t.mu.table.Resolve(&state.list, r, b)
 	describe := up && (metadataSize != state.metadataSize || time.Since(state.metadataTime) > metadataInterval)
 	nextScrape := state.lastScrape.Add(state.interval)
+	mayHaveNewLabels := !state.hasSamples || state.relabeling != relabeling
 	t.mu.Unlock()
 
+	if mayHaveNewLabels {
+		omitOldStarts(&b.Batch, r.Time)
+	}
 	if describe {
 		for _, m := range target.ListMetadata() {
 			b.Metadata = append(b.Metadata, model.Metadata{Metric: m.MetricFamily, Type: string(m.Type), Help: m.Help, Unit: m.Unit})
@@ -145,6 +150,7 @@ func (t *term) commit(target *scrapeloop.Target, grant uint64, r *scrapepage.Res
 	state.covered = 0
 	if up {
 		state.covered = r.Number
+		state.hasSamples = true
 	}
 	if describe {
 		state.metadataSize = metadataSize
