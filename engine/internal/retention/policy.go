@@ -45,14 +45,14 @@ func (p *Policy) Longest() (d time.Duration) {
 	return d
 }
 
-// keepsOnlyMinutes reports whether some series have a retention of less than an hour.
-func (p *Policy) keepsOnlyMinutes() bool {
+// retentionsOfMinutes returns the number of retentions that are shorter than an hour.
+func (p *Policy) retentionsOfMinutes() (n int) {
 	for i := range len(p.rules) + 1 {
 		if keep := p.keep(i); keep > 0 && keep < time.Hour {
-			return true
+			n++
 		}
 	}
-	return false
+	return n
 }
 
 // slack returns the minimum slack of all limited retentions.

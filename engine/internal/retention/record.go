@@ -119,7 +119,7 @@ func (m *Manager) firstPolicy(peers map[string]*Report, now time.Time) *Policy {
 			m.publishWarnings(Warnings{Blocked: []string{text}})
 			return nil
 		case a.agreed() && m.setsMinutes(defaultPolicy(), a.wanted): // The default could delete imports that the rules keep.
-			return defaultPolicy().with(Settings{Retention: -1})
+			return defaultPolicy().with(Settings{Retention: -1, Bytes: a.wanted.bytes})
 		case a.agreed():
 			return a.wanted
 		}

@@ -114,7 +114,7 @@ func (m *Manager) lowersLimit(from, to *Policy) bool {
 // setsMinutes reports whether a change introduces a retention of less than an hour, which was probably meant in months.
 // It would delete all samples that arrive later, even if none is stored yet. A Go program specifies no units, and has no operator.
 func (m *Manager) setsMinutes(from, to *Policy) bool {
-	return m.env.Attended && to.keepsOnlyMinutes() && !from.keepsOnlyMinutes()
+	return m.env.Attended && to.retentionsOfMinutes() > from.retentionsOfMinutes()
 }
 
 // measureChange compares two policies with the stored series, so it makes no difference whether a rule was added, removed,
