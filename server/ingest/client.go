@@ -20,7 +20,7 @@ type client struct {
 	quota      quota.SeriesQuota
 	importMode importMode
 	isOperator bool   // an admin without a scope
-	address    uint64 // a hash of its IP address and of X-Forwarded-For; 0 without HTTP
+	address    uint64 // see addressOf; localAddress without HTTP
 }
 
 // importMode specifies how the old series of a write are limited.
@@ -41,8 +41,20 @@ func clientOfRequest(rc *fasthttp.RequestCtx) client {
 		quota:      quota.SeriesQuotaOf(rc),
 		importMode: importModeOf(rc),
 		isOperator: id.Role == auth.Admin && id.Scope == nil,
-		address:    xxhash.Sum64(rc.RemoteIP()) ^ xxhash.Sum64(rc.Request.Header.Peek("X-Forwarded-For")),
+		address:    addressOf(rc),
 	}
+}
+
+// localAddress is the address of all senders on the server's host.
+const localAddress = 0
+
+// addressOf returns a hash of the IP address of a sender, also if it is behind a proxy.
+func addressOf(rc *fasthttp.RequestCtx) uint64 {
+	forwardedFor := rc.Request.Header.Peek("X-Forwarded-For")
+	if len(forwardedFor) == 0 && rc.RemoteIP().IsLoopback() {
+		return localAddress
+	}
+	return xxhash.Sum64(rc.RemoteIP()) ^ xxhash.Sum64(forwardedFor)
 }
 
 // importModeOf returns the mode that model.HeaderHistory selects. Any client can set that header, so it exempts only the

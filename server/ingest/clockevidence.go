@@ -72,25 +72,27 @@ func (e *clockEvidence) makeSpaceLocked(now int64) bool {
 	return len(e.mu.witnesses) < maxClockWitnesses
 }
 
-// blames reports whether a sender that is ahead has the wrong clock: it has agreed with the server before, or most active
-// senders do. One other sender is not enough, because it may run on the server's host.
+// blames reports whether a sender that is ahead has the wrong clock: it has agreed with the server before, or other active
+// senders do. If most senders are ahead, the server is more likely to be wrong.
 func (e *clockEvidence) blames(sender uint64, now int64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	if e.mu.witnesses[sender].confirms(now) {
-		return true
-	}
-
-	margin := 0
-	for _, w := range e.mu.witnesses {
+	var agreeing, ahead, doubting int // other senders
+	for address, w := range e.mu.witnesses {
 		switch {
-		case now-w.seenAt > maxLead:
-		case w.confirms(now) && !w.isAhead:
-			margin++
-		default:
-			margin--
+		case address == sender, now-w.seenAt > maxLead:
+		case w.isAhead:
+			ahead++
+		case !w.confirms(now):
+			doubting++
+		case address != localAddress: // A sender on the server's host has the same clock.
+			agreeing++
 		}
 	}
-	return margin > 0
+
+	if e.mu.witnesses[sender].confirms(now) {
+		return ahead <= agreeing
+	}
+	return ahead+doubting < agreeing
 }

@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
@@ -48,7 +49,7 @@ func (f *futureFixture) send(handle fasthttp.RequestHandler, path string, body [
 	}
 
 	var ctx fasthttp.RequestCtx
-	ctx.Init(&request, nil, nil)
+	ctx.Init(&request, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil)
 	handle(&ctx)
 	return ctx.Response.StatusCode(), string(ctx.Response.Body())
 }
@@ -100,19 +101,28 @@ func TestClockOfEachSenderIsJudgedSeparately(t *testing.T) {
 	require.Equal(t, 204, f.writeFrom("192.0.2.2", 5*time.Minute))
 	require.Equal(t, 400, f.writeFrom("192.0.2.1", 11*time.Minute), "it has agreed before")
 
-	for i := range 4 {
-		require.Equal(t, 204, f.writeFrom(fmt.Sprint("198.51.100.", i), 0))
-	}
-	require.Equal(t, 400, f.writeFrom("192.0.2.3", 11*time.Minute), "most senders agree")
+	f = newFutureFixture(t, Options{})
+	require.Equal(t, 204, f.writeFrom("192.0.2.1", 0))
+	require.Equal(t, 400, f.writeFrom("192.0.2.2", 11*time.Minute), "another sender agrees")
 }
 
 func TestSlowServerClockDropsNothing(t *testing.T) {
 	t.Run("with an agent on the same host", func(t *testing.T) {
 		f := newFutureFixture(t, Options{})
 		for range 3 {
-			require.Equal(t, 204, f.writeFrom("127.0.0.1", 0))
+			require.Equal(t, 204, f.writeFrom("", 0))
 			require.Equal(t, 503, f.writeFrom("192.0.2.1", 15*time.Minute))
 		}
+	})
+
+	t.Run("after a pause", func(t *testing.T) {
+		f := newFutureFixture(t, Options{})
+		require.Equal(t, 204, f.writeFrom("192.0.2.1", 0))
+		require.Equal(t, 204, f.writeFrom("192.0.2.2", 0))
+
+		require.Equal(t, 400, f.writeFrom("192.0.2.1", time.Hour), "nothing shows yet that the server is wrong")
+		require.Equal(t, 503, f.writeFrom("192.0.2.2", time.Hour))
+		require.Equal(t, 503, f.writeFrom("192.0.2.1", time.Hour))
 	})
 
 	t.Run("from the start", func(t *testing.T) {

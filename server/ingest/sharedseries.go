@@ -81,15 +81,16 @@ func (r *Request) inspectIrregular(ctx context.Context, b *model.Batch, irregula
 }
 
 // targetKey returns the labels that all series of a scrape target have, in a form that is not the key of any series. It
-// returns nil if a series has no instance.
+// returns nil if a series has neither an instance nor a job.
 func targetKey(key []byte) []byte {
 	instance := model.KeyValue(key, "instance")
-	if len(instance) == 0 {
+	job := model.KeyValue(key, "job")
+	if len(instance)+len(job) == 0 {
 		return nil
 	}
 
 	separator := []byte{0xff}
-	return slices.Concat(separator, instance, separator, model.KeyValue(key, "job"))
+	return slices.Concat(separator, instance, separator, job)
 }
 
 // isDeclaredGauge reports whether the metadata of a metric contradicts a name that suggests a counter.
@@ -129,7 +130,7 @@ func (r *Request) rejectOtherSenders(ctx context.Context, w *stagedBatch) {
 			continue
 		}
 		within.MinT = min(within.MinT, max(written.MinT, shared.since)-shared.Hold)
-		within.MaxT = max(within.MaxT, written.MaxT)
+		within.MaxT = max(within.MaxT, written.MaxT+shared.Hold) // A later sample shows that this one is a correction.
 
 		byPosition[i] = cmp.Or(byKey[string(key)], &sharedWrite{sharedSeries: shared, key: key})
 		byKey[string(key)] = byPosition[i]

@@ -159,6 +159,9 @@ func TestIdleCounterOfSharedTargetIsProtected(t *testing.T) {
 		f.remoteWriteSample("errors_total", at.Add(4*time.Second), 5, "instance", "a")
 	}
 	require.Zero(t, f.valueAt("rate(errors_total[5m])", at))
+
+	status, text := f.remoteWriteSample("errors_total", at.Add(-2*senderInterval), 8, "instance", "a")
+	require.Equal(t, http.StatusNoContent, status, "a correction: %s", text)
 }
 
 func TestOrdinarySendersAreNotRejected(t *testing.T) {
