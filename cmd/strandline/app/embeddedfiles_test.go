@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
@@ -44,13 +46,15 @@ func TestEmbeddedFilesContinueUntilReplaced(t *testing.T) {
 		s := startEmbedded(t, Config{Log: t.Output(), Settings: func() (*config.Config, error) {
 			return config.Load([]byte(c.file), map[string]string{"data": dir, "self-scrape-interval": "0"})
 		}})
-		var listed string
-		for _, path := range []string{"rules", "slo", "dashboards"} {
-			listed += serveRequest(s.Handler(""), "GET", "/api/v1/"+path, "").Body.String()
-		}
-		for _, name := range []string{"outdated", "saved_rule", "saved_good", "saved_dashboard", "own_rule", "own_good"} {
-			require.Equal(t, slices.Contains(c.want, name), strings.Contains(listed, name), "%s with %q", name, c.file)
-		}
+		require.EventuallyWithT(t, func(t *assert.CollectT) { // The rule groups start in the background.
+			var listed string
+			for _, path := range []string{"rules", "slo", "dashboards"} {
+				listed += serveRequest(s.Handler(""), "GET", "/api/v1/"+path, "").Body.String()
+			}
+			for _, name := range []string{"outdated", "saved_rule", "saved_good", "saved_dashboard", "own_rule", "own_good"} {
+				require.Equal(t, slices.Contains(c.want, name), strings.Contains(listed, name), "%s with %q", name, c.file)
+			}
+		}, time.Minute, 10*time.Millisecond)
 		require.NoError(t, s.Close())
 	}
 }
