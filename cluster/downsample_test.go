@@ -176,7 +176,7 @@ func (c *trio) downsampledSeries(at string) (n int) {
 // applied the downsampling rule yet.
 func TestHistoryInNewCluster(t *testing.T) {
 	start := func(t *testing.T) *trio {
-		clk := clock.NewManual(time.Unix(20*24*3600, 0))
+		clk := clock.NewManual(time.Unix(60*24*3600, 0))
 		c := emptyTrio(t, Options{CommitTimeout: 20 * time.Second}, nil)
 		rules := []model.RetentionRule{{Keep: -1, DownsampleAfter: 8 * 24 * time.Hour}}
 		c.engine = func(_ string, o *engine.Options) { o.Clock, o.RetentionRules = clk, rules }

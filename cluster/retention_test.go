@@ -163,8 +163,7 @@ func TestRetentionRules(t *testing.T) {
 		c.mustWrite("n1", clk.Now().Unix(), 10)
 		c.flush("n2")
 		clk.Advance(20 * day)
-		c.awaitWithheld("n1")
-		c.confirmRetention("n1")
+		c.upkeep()
 		clk.Advance(2 * time.Hour)
 		c.upkeep()
 		c.checkAll() // not even the default retention applies, because it would delete the series of rule 1
