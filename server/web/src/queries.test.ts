@@ -283,4 +283,8 @@ test('an exact total since an anchor grows between the increments of $__range', 
   expect(queries.frame.rows[0]?.last).toBe(40_099)
   await vi.advanceTimersByTimeAsync(5000)
   expect(queries.frame.rows[0]?.last).toBe(40_104)
+  expect(queries.valuesTime()).toBe(from.time + 40_104)
+
+  queries.show(['exact_increase(x[40060s])'], { range: 120, end: null }, 120, { instant: true, until: from.time + from.range + 60, timed })
+  expect(queries.valuesTime()).toBe(from.time + 40_104)
 })

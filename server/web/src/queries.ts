@@ -118,6 +118,7 @@ export class Queries {
   private span: Span = { range: 900, end: null }
   private step = 1
   private options: Options = {}
+  private frameLatest = 0 // the oldest Result.latest in the frame, which outlives its panes while new ones load
   private drawing = 0
   private readonly leave: () => void
 
@@ -177,7 +178,11 @@ export class Queries {
 
   /** Returns the time of the frame's last values, or undefined if it has none. */
   valuesTime(): number | undefined {
-    return this.frame.rows.length === 0 ? undefined : this.frame.times.at(-1)
+    const last = this.frame.times.at(-1)
+    if (last === undefined || this.frame.rows.length === 0) return undefined
+
+    // An exact total keeps growing after the end of an anchored range, where it has no point of its own.
+    return Math.max(last, this.frameLatest)
   }
 
   private start(query: string, key: string, timed?: TimedQuery): Pane {
@@ -410,6 +415,7 @@ export class Queries {
     const start = spanStart(this.span, to)
     if (end === null) for (const p of ready) p.result.trim(start)
     this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step, this.options.localDays)
+    this.frameLatest = Math.min(...ready.map(p => p.result.latest ?? 0))
     if (this.options.instant) this.frame.rows = this.frame.rows.filter(r => !r.ended)
     this.frame.rows = limit(this.frame.rows, this.maxLines, 'highest', r => this.pinned(r.labels)).top
     this.panes.forEach((p, i) => p.lastSamples?.apply(this.frame.rows.filter(r => r.query === i)))
