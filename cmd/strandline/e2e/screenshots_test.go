@@ -173,7 +173,7 @@ func serveCardinalityJump(t *testing.T) *strandline {
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	require.NoError(t, os.WriteFile(rules, []byte("groups:\n- name: logins\n  interval: 5s\n  rules:\n  - {alert: TooManySeries, expr: count(logins) > 10}\n"), 0o600))
 	_, alertmanager := startAlertmanager(t)
-	s := serve(t, t.TempDir(), "--rule-files", rules, "--alertmanagers", alertmanager, "--self-alerts=false", "--self-scrape-interval=1s")
+	s := serve(t, t.TempDir(), "--rule-files", rules, "--alertmanagers", alertmanager, "--self-alerts=false", "--self-scrape-interval=1s", "--max-future=1h")
 
 	now := time.Now()
 	series := cardinalityJump(now)
