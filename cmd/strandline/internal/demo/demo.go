@@ -41,6 +41,9 @@ The Strandline demo is ready. All of its data is generated.
 An incident begins in one minute, lasts %.0[2]f minutes, and recurs every %.0[3]f minutes.
 When the alert HighErrorRate fires, open it and click "What else changed?" to find the cause.
 
+The shop is also redeployed regularly, which resets its counters. The row "Sales" of the dashboard compares
+their totals with the shop's ledger.
+
 Press Ctrl-C to stop the demo and delete %[4]s.
 
 `

@@ -77,9 +77,14 @@ func TestRun(t *testing.T) {
 		return err == nil && len(regions) == 3
 	}, 5*time.Minute, 100*time.Millisecond)
 
-	gapless, err := api.Instant(ctx, "count_over_time(shop_orders_total[25h] offset 1h) == 25 * 720 and resets(shop_orders_total[2d]) == 0", time.Now())
+	gapless, err := api.Instant(ctx, "count_over_time(shop_ledger_orders_total[25h] offset 1h) == 25 * 720 and resets(shop_ledger_orders_total[2d]) == 0", time.Now())
 	require.NoError(t, err)
-	require.Len(t, gapless, 3)
+	require.Len(t, gapless, 1)
+
+	// The two parts of the history are sent separately, and must add up.
+	balanced, err := api.Instant(ctx, "sum(exact_increase(shop_orders_total[2d])) == sum(shop_ledger_orders_total)", time.Now())
+	require.NoError(t, err)
+	require.Len(t, balanced, 1)
 
 	var notifications []any
 	require.NoError(t, api.Get(ctx, "/api/v1/notifications", nil, &notifications))

@@ -6,6 +6,7 @@
 //  2. It sends the rest of the week in the background.
 //  3. It installs the SLO, and backfills the recorded series (provision.go).
 //
-// The samples come from a model of the shop (shop.go, series.go) with a schedule of incidents (incident.go). They depend
-// only on the start time. The package reads no configuration, and writes only to its temporary directory.
+// The samples come from a model of the shop (shop.go, series.go, registry.go) with schedules of incidents (incident.go) and
+// redeploys (sales.go). They depend only on the start time. The package reads no configuration, and writes only to its
+// temporary directory.
 package demo

@@ -19,7 +19,7 @@ const (
 	writePatience = time.Minute
 )
 
-// feed sends the samples of a shop with remote write. It is not safe for concurrent use.
+// feed sends the samples of a shop with remote write 2.0, which has start timestamps. It is not safe for concurrent use.
 type feed struct {
 	shop   *shop
 	sender *remotewrite.Sender
@@ -28,7 +28,6 @@ type feed struct {
 
 func newFeed(api *client.Client, s *shop) *feed {
 	o := remotewrite.ClientOptions(api, api.URL+"/api/v1/write", writePatience)
-	o.Protocol = remotewrite.V1
 	o.MaxSamples = requestSamples
 	return &feed{shop: s, sender: remotewrite.NewSender(o)}
 }

@@ -4,30 +4,12 @@ import (
 	"math"
 	"math/rand/v2"
 	"strconv"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
-
-// series is a generated series and its current value.
-type series struct {
-	key   []byte // see model.AppendKey
-	value float64
-	// exemplars are those that have not been added to a batch yet.
-	exemplars []model.Exemplar
-}
-
-// registry lists the generated series.
-type registry struct{ all []*series }
-
-// add creates a series. pairs has the names and values of its labels.
-func (r *registry) add(name string, pairs ...string) *series {
-	ls := labels.FromStrings(append([]string{"__name__", name}, pairs...)...)
-	s := &series{key: model.AppendKey(nil, ls)}
-	r.all = append(r.all, s)
-	return s
-}
 
 // histogram is a classic histogram of durations.
 type histogram struct {
@@ -36,15 +18,15 @@ type histogram struct {
 	count, sum *series
 }
 
-func (r *registry) addHistogram(name string, pairs ...string) *histogram {
+func (r *registry) addHistogram(start time.Time, name string, pairs ...string) *histogram {
 	h := &histogram{
 		bounds: []float64{0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, math.Inf(1)},
-		count:  r.add(name+"_count", pairs...),
-		sum:    r.add(name+"_sum", pairs...),
+		count:  r.addCounter(start, name+"_count", pairs...),
+		sum:    r.addCounter(start, name+"_sum", pairs...),
 	}
 	for _, bound := range h.bounds {
 		le := strconv.FormatFloat(bound, 'g', -1, 64)
-		h.buckets = append(h.buckets, r.add(name+"_bucket", append([]string{"le", le}, pairs...)...))
+		h.buckets = append(h.buckets, r.addCounter(start, name+"_bucket", append([]string{"le", le}, pairs...)...))
 	}
 	return h
 }

@@ -13,6 +13,8 @@ const (
 	week = 7 * 24 * time.Hour
 	// interval is the time between samples. files/dashboards/shop.yml repeats it.
 	interval = 5 * time.Second
+	// startLead is the time from the start of a counter to its first sample.
+	startLead = interval - time.Second
 
 	usualErrorRatio    = 0.0004
 	incidentErrorRatio = 0.25
@@ -30,7 +32,7 @@ type shop struct {
 
 	demand        drift
 	services      []*service
-	regions       []*region
+	sales         *sales
 	hosts         []*host
 	dbConnections *series
 	lockedRows    []*series // by index in batchJobs
@@ -38,8 +40,9 @@ type shop struct {
 
 // conditions are what affects all series at one time.
 type conditions struct {
-	time time.Time
-	load float64 // about 1 on average
+	time    time.Time
+	load    float64 // about 1 on average
+	release int     // see releaseAt
 	incident
 }
 
@@ -52,9 +55,7 @@ func newShop(start time.Time, history time.Duration) *shop {
 	s.addService("cart", 45, 0.03, 0)
 	s.addService("checkout", 30, 0.16, 1)
 
-	s.addRegion("americas", 900, 14)
-	s.addRegion("europe", 650, 12)
-	s.addRegion("asia", 400, 9)
+	s.sales = newSales(&s.registry, s.next.Add(-startLead))
 
 	s.addHost("web-1", 0.36, 5.2, 21)
 	s.addHost("web-2", 0.31, 4.6, 18)
@@ -76,6 +77,8 @@ func metadata() []model.Metadata {
 		{Metric: "shop_active_users", Type: "gauge", Help: "Number of users who are browsing the shop."},
 		{Metric: "shop_orders_total", Type: "counter", Help: "Total number of completed orders."},
 		{Metric: "shop_revenue_dollars_total", Type: "counter", Help: "Total value of completed orders in US dollars."},
+		{Metric: "shop_ledger_orders_total", Type: "counter", Help: "Total number of orders in the ledger of the shop, which a redeploy does not reset."},
+		{Metric: "shop_ledger_revenue_dollars_total", Type: "counter", Help: "Total value of the orders in the ledger of the shop in US dollars."},
 		{Metric: "host_cpu_usage_ratio", Type: "gauge", Help: "Fraction of the CPU time of a host that is in use."},
 		{Metric: "host_memory_used_bytes", Type: "gauge", Help: "Memory in use on a host."},
 		{Metric: "host_disk_usage_ratio", Type: "gauge", Help: "Fraction of the disk space of a host that is in use."},
@@ -93,25 +96,12 @@ func (s *shop) generate(b *model.Batch, end time.Time, limit int) bool {
 		return false
 	}
 
-	steps := min(int(end.Sub(s.next)/interval)+1, limit)
-	b.T = append(b.T, make([]int64, steps*len(s.all))...)
-	b.V = append(b.V, make([]float64, steps*len(s.all))...)
-	for step := range steps {
-		t := s.next.UnixMilli()
+	for step := 0; step < limit && !s.next.After(end); step++ {
+		t := s.next
 		s.advance()
-		for i, current := range s.all {
-			b.T[i*steps+step] = t
-			b.V[i*steps+step] = current.value
-		}
+		s.collect(t)
 	}
-
-	for i, current := range s.all {
-		entry := model.BatchSeries{Key: current.key, From: i * steps, To: (i + 1) * steps, EFrom: len(b.Exemplars)}
-		b.Exemplars = append(b.Exemplars, current.exemplars...)
-		current.exemplars = nil
-		entry.ETo = len(b.Exemplars)
-		b.Series = append(b.Series, entry)
-	}
+	s.flush(b)
 	return true
 }
 
@@ -120,23 +110,24 @@ func (s *shop) skipUntil(end time.Time) {
 	for !s.next.After(end) {
 		s.advance()
 	}
-
-	for _, current := range s.all {
-		current.exemplars = nil
-	}
+	s.discard()
 }
 
 // advance sets all series to their values at the time of the next sample.
 func (s *shop) advance() {
-	c := conditions{time: s.next, load: usualLoad(s.next) * s.demand.next(s.random, 0.025), incident: incidentAt(s.next.Sub(s.start))}
+	elapsed := s.next.Sub(s.start)
+	c := conditions{
+		time:     s.next,
+		load:     usualLoad(s.next) * s.demand.next(s.random, 0.025),
+		release:  releaseAt(elapsed),
+		incident: incidentAt(elapsed),
+	}
 	s.next = s.next.Add(interval)
 
 	for _, service := range s.services {
 		service.advance(s.random, c)
 	}
-	for _, region := range s.regions {
-		region.advance(s.random, c)
-	}
+	s.sales.advance(s.random, c)
 	for _, host := range s.hosts {
 		host.advance(s.random, c)
 	}
@@ -180,11 +171,12 @@ type service struct {
 }
 
 func (s *shop) addService(name string, rate, latency, impact float64) {
+	started := s.next.Add(-startLead)
 	s.services = append(s.services, &service{
 		rate: rate, latency: latency, impact: impact,
-		succeeded: s.add("http_requests_total", "job", "shop", "service", name, "code", "200"),
-		failed:    s.add("http_requests_total", "job", "shop", "service", name, "code", "500"),
-		durations: s.addHistogram("http_request_duration_seconds", "job", "shop", "service", name),
+		succeeded: s.addCounter(started, "http_requests_total", "job", "shop", "service", name, "code", "200"),
+		failed:    s.addCounter(started, "http_requests_total", "job", "shop", "service", name, "code", "500"),
+		durations: s.addHistogram(started, "http_request_duration_seconds", "job", "shop", "service", name),
 	})
 }
 
@@ -207,37 +199,6 @@ func (s *service) advance(random *rand.Rand, c conditions) {
 		slow := roundTo(median*(2+2*random.Float64()), 1000)
 		s.durations.addExemplar(c.time.UnixMilli(), slow, fmt.Sprintf("%016x", random.Uint64()))
 	}
-}
-
-// region is a group of customers.
-type region struct {
-	users      float64 // at a load of 1
-	orderValue float64 // average, in dollars
-
-	interest                     drift
-	activeUsers, orders, revenue *series
-}
-
-func (s *shop) addRegion(name string, users, orderValue float64) {
-	s.regions = append(s.regions, &region{
-		users: users, orderValue: orderValue,
-		activeUsers: s.add("shop_active_users", "job", "shop", "region", name),
-		orders:      s.add("shop_orders_total", "job", "shop", "region", name),
-		revenue:     s.add("shop_revenue_dollars_total", "job", "shop", "region", name),
-	})
-}
-
-func (r *region) advance(random *rand.Rand, c conditions) {
-	const (
-		ordersPerUserSecond = 0.0004
-		abandonedInIncident = 0.6
-	)
-
-	r.activeUsers.value = math.Round(r.users * c.load * r.interest.next(random, 0.015))
-
-	orders := events(random, r.activeUsers.value*ordersPerUserSecond*interval.Seconds()*(1-abandonedInIncident*c.severity))
-	r.orders.value += orders
-	r.revenue.value = roundTo(r.revenue.value+orders*r.orderValue*(0.7+0.6*random.Float64()), 100)
 }
 
 // host is a machine.

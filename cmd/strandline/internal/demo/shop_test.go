@@ -1,38 +1,51 @@
 package demo
 
 import (
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // generateValues returns the values of each series for ten minutes before and after the start, in batches of limit steps.
+// That includes two redeploys. It omits the stale markers.
 func generateValues(t *testing.T, limit int) map[string][]float64 {
 	const length = 10 * time.Minute
 	start := time.Date(2026, 3, 2, 12, 0, 0, 0, time.UTC)
 	s := newShop(start, length)
 
 	values := map[string][]float64{}
+	due := map[string]int64{} // the time of the next sample, or 0 after a stale marker
 	var b model.Batch
 	for s.generate(&b, start.Add(length), limit) {
 		for _, entry := range b.Series {
 			name := model.KeyLabels(entry.Key).String()
 			for i := entry.From; i < entry.To; i++ {
-				due := start.Add(time.Duration(len(values[name]))*interval - length)
-				require.Equal(t, due.UnixMilli(), b.T[i])
-				values[name] = append(values[name], b.V[i])
+				if want, ok := due[name]; ok {
+					require.Equal(t, want, b.T[i], name)
+				}
+
+				due[name] = 0
+				if !value.IsStaleNaN(b.V[i]) {
+					due[name] = b.T[i] + interval.Milliseconds()
+					values[name] = append(values[name], b.V[i])
+				}
 			}
 		}
 	}
 
-	require.Len(t, values, len(s.all))
-	for name, list := range values {
-		require.Len(t, list, int(2*length/interval)+1, name)
+	// Each series continues until the end, or has a stale marker.
+	maps.DeleteFunc(due, func(_ string, next int64) bool { return next == 0 })
+	require.Len(t, due, len(s.all))
+	for name, next := range due {
+		require.Equal(t, s.next.UnixMilli(), next, name)
 	}
 	return values
 }
@@ -54,6 +67,11 @@ func TestSkippingKeepsLaterSamples(t *testing.T) {
 	skipping := newShop(start, time.Hour)
 	skipping.skipUntil(middle)
 	require.True(t, skipping.generate(&got, start, batchSteps))
+
+	// A stale marker is a NaN, which does not equal itself.
+	require.True(t, slices.EqualFunc(want.V, got.V, func(a, b float64) bool { return math.Float64bits(a) == math.Float64bits(b) }))
+	want.V = nil
+	got.V = nil
 	require.Equal(t, want, got)
 }
 

@@ -16,15 +16,15 @@ rows:
   - title: Orders per minute
     type: number
     width: 6
-    decimals: 0
+    unit: integer
     queries:
-    - expr: 60 * sum(rate(shop_orders_total[1m]))
+    - expr: sum(exact_increase(shop_orders_total[1m]))
   - title: Revenue in the last hour, USD
     type: number
     width: 6
     unit: integer
     queries:
-    - expr: round(sum(increase(shop_revenue_dollars_total[1h])))
+    - expr: round(sum(exact_increase(shop_revenue_dollars_total[1h])))
   - title: Failed checkouts
     type: number
     width: 6
@@ -61,6 +61,37 @@ rows:
     - expr: histogram_quantile(0.95, sum by (service, le) (rate(http_request_duration_seconds_bucket[$__rate_interval])))
 - title: Sales
   panels:
+  # One query returns both totals, so that they are always from the same time.
+  - title: Orders today
+    description: The total of the counters of the shop's instances, most of which have been replaced, and the total in its ledger.
+    type: number
+    width: 8
+    from: now/d
+    unit: integer
+    queries:
+    - expr: sum by (job) (exact_increase({__name__=~"shop_(ledger_)?orders_total"}[$__range]))
+      legend: '{{job}}'
+      instant: true
+  - title: Revenue today, USD
+    description: The total of the counters of the shop's instances, most of which have been replaced, and the total in its ledger.
+    type: number
+    width: 8
+    from: now/d
+    unit: none
+    decimals: 2
+    queries:
+    - expr: sum by (job) (exact_increase({__name__=~"shop_(ledger_)?revenue_dollars_total"}[$__range]))
+      legend: '{{job}}'
+      instant: true
+  - title: Order counters by instance
+    description: Each redeploy replaces the instances, and their counters start again.
+    type: graph
+    width: 8
+    height: 4
+    range: 1d
+    legend: none
+    queries:
+    - expr: sum by (instance) (shop_orders_total)
   - title: Revenue per hour
     type: graph
     width: 16
@@ -71,7 +102,7 @@ rows:
     stack: normal
     unit: USD
     queries:
-    - expr: sum by (region) (increase(shop_revenue_dollars_total[$__interval]))
+    - expr: sum by (region) (exact_increase(shop_revenue_dollars_total[$__interval]))
     overrides:
     - {name: europe, color: green}
   - title: Active users by region
