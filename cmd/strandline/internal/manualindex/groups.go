@@ -11,7 +11,7 @@ func Groups() []Group {
 	return []Group{
 		{"Start", []string{"tutorial", "install", "concepts"}},
 		{"Collect", []string{"scraping", "ingestion", "opentelemetry"}},
-		{"Query", []string{"queries", "web-ui", "browser-client"}},
+		{"Query", []string{"queries", "counting", "web-ui", "browser-client"}},
 		{"Alert", []string{"rules", "slos", "webhooks"}},
 		{"Kubernetes", []string{"kubernetes", "kubernetes-discovery"}},
 		{"Access", []string{"security", "teams"}},
