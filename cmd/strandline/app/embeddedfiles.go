@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"slices"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
@@ -51,7 +52,7 @@ func (f *embeddedFilesFeature) load(s *services, c *settings) error {
 	if err != nil {
 		return err
 	}
-	sloErr := f.loadSLOs(files, c)
+	sloErr := f.loadSLOs(files, c, s.env.log)
 
 	// Config.Files is the current version of the rules and dashboards, but its SLOs are not read.
 	if hasOwnFiles {
@@ -62,18 +63,22 @@ func (f *embeddedFilesFeature) load(s *services, c *settings) error {
 	if dashboardErr == nil {
 		dashboardErr = s.Dashboards.SetShipped(dashboards)
 	}
-	return errors.Join(sloErr, f.loadRules(files, c), dashboardErr)
+	return errors.Join(sloErr, f.loadRules(files, c, s.env.log), dashboardErr)
 }
 
 // loadSLOs adds the SLOs whose names are not configured.
-func (f *embeddedFilesFeature) loadSLOs(files fs.FS, c *settings) error {
+func (f *embeddedFilesFeature) loadSLOs(files fs.FS, c *settings, log *slog.Logger) error {
 	p, defaults := ruleDefaults(c.Config)
 	objectives, err := wiring.LoadSLOs(files, p)
 	if err != nil {
 		return err
 	}
 	objectives = slices.DeleteFunc(objectives, func(saved slo.Objective) bool {
-		return slices.ContainsFunc(c.Objectives, func(o slo.Objective) bool { return o.Name == saved.Name })
+		isReplaced := slices.ContainsFunc(c.Objectives, func(o slo.Objective) bool { return o.Name == saved.Name })
+		if isReplaced {
+			log.Warn("a configured SLO replaces one of the program that embedded this data; rename it to evaluate both", "slo", saved.Name)
+		}
+		return isReplaced
 	})
 
 	groups, err := wiring.SLOGroups(objectives, p, defaults)
@@ -86,7 +91,7 @@ func (f *embeddedFilesFeature) loadSLOs(files fs.FS, c *settings) error {
 }
 
 // loadRules adds the valid groups whose names are not in rule-files.
-func (f *embeddedFilesFeature) loadRules(files fs.FS, c *settings) error {
+func (f *embeddedFilesFeature) loadRules(files fs.FS, c *settings, log *slog.Logger) error {
 	p, defaults := ruleDefaults(c.Config)
 	groups, err := wiring.LoadRules(files, p, defaults)
 	if errors.Is(err, wiring.ErrNoFiles) {
@@ -97,9 +102,12 @@ func (f *embeddedFilesFeature) loadRules(files fs.FS, c *settings) error {
 		replaces := func(g rules.GroupSpec) bool {
 			return g.Name == saved.Name && g.File != selfAlertsFile && g.File != sloFile
 		}
-		if !slices.ContainsFunc(c.groups, replaces) {
-			f.groups = append(f.groups, saved)
+		if i := slices.IndexFunc(c.groups, replaces); i >= 0 {
+			log.Warn("a group in rule-files replaces one of the program that embedded this data; rename it to evaluate both",
+				"group", saved.Name, "file", c.groups[i].File)
+			continue
 		}
+		f.groups = append(f.groups, saved)
 	}
 	return err
 }

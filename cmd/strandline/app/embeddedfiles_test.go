@@ -43,7 +43,9 @@ func TestEmbeddedFilesContinueUntilReplaced(t *testing.T) {
 		{own, []string{"own_rule", "own_good", "saved_dashboard"}},
 		{"embedded-files: false", nil},
 	} {
-		s := startEmbedded(t, Config{Log: t.Output(), Settings: func() (*config.Config, error) {
+		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		require.NoError(t, err)
+		s := startEmbedded(t, Config{Log: log, Settings: func() (*config.Config, error) {
 			return config.Load([]byte(c.file), map[string]string{"data": dir, "self-scrape-interval": "0"})
 		}})
 		require.EventuallyWithT(t, func(t *assert.CollectT) { // The rule groups start in the background.
@@ -56,5 +58,12 @@ func TestEmbeddedFilesContinueUntilReplaced(t *testing.T) {
 			}
 		}, time.Minute, 10*time.Millisecond)
 		require.NoError(t, s.Close())
+
+		require.NoError(t, log.Close())
+		logged, err := os.ReadFile(log.Name())
+		require.NoError(t, err)
+		for _, message := range []string{"a group in rule-files replaces", "a configured SLO replaces"} {
+			require.Equal(t, c.file == own, strings.Contains(string(logged), message), "%s with %q", message, c.file)
+		}
 	}
 }
