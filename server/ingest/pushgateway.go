@@ -8,17 +8,16 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"mime"
 	"net/url"
 	"strings"
 
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/pushgroups"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -60,15 +59,35 @@ func (h *Handler) push(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// applyPush stores the samples of a push, and then changes its group.
+// applyPush stores the samples of a push, changes its group, and then stores its time.
 func (r *Request) applyPush(rc *fasthttp.RequestCtx, p *textParams) error {
 	r.push = r.newPush(rc, p)
-	if !rc.IsDelete() {
-		// A failed push leaves the group unchanged, so that no repeat bypasses a scope or a quota.
-		if err := r.storePush(&rc.Request, p); err != nil {
-			return err
-		}
+	if rc.IsDelete() {
+		return r.changeGroup()
 	}
+
+	// A failed push leaves the group unchanged, so that no repeat bypasses a scope or a quota.
+	pushTime, err := r.storePush(&rc.Request, p)
+	if err != nil {
+		return err
+	}
+	if pushTime == nil {
+		return r.changeGroup()
+	}
+
+	if r.push != nil {
+		r.push.Add(pushTime)
+	}
+	if err := r.changeGroup(); err != nil {
+		return err
+	}
+
+	// This comes last, because a job whose pushes fail must not appear to be healthy.
+	return r.storePushTime(pushTime)
+}
+
+// changeGroup applies the request to its group, if it has one.
+func (r *Request) changeGroup() error {
 	if r.push == nil {
 		return nil
 	}
@@ -153,35 +172,46 @@ func groupingLabel(rawName, rawValue string) (name, value string, err error) {
 	return name, string(decoded), err
 }
 
-// storePush stores the body of a push, and then its time if the body is valid.
-func (r *Request) storePush(req *fasthttp.Request, p *textParams) error {
-	return r.storeParsed(p, func(out *textBatch) error {
+// storePush stores the body of a push. It returns the sample with the time of the push, or nil if that is not stored.
+func (r *Request) storePush(req *fasthttp.Request, p *textParams) (pushTime *model.Batch, _ error) {
+	timeSeries := newPushTimeSeries(r.client.scope)
+	err := r.storeParsed(p, func(out *textBatch) error {
 		out.collisions.strict = true // The path always sets the label job, so collisions are checked.
-		out.trailer = func() error {
-			out.collisions = nil // As in the Pushgateway, this replaces a push time in the body.
-			ls := labels.FromStrings(metricName, pushgroups.TimeMetric)
-			if r.afterRules.policy != nil && len(req.Body()) > 0 { // The client did not send this series, so it must not fail the push.
-				if id, err := r.SampleID(out.appendKey(nil, ls), 0); id == (SampleID{}) {
-					return err
-				}
-			}
-			if ok, err := out.begin(ls); !ok {
-				return err
-			}
-			out.d.add(p.DefaultTimestamp, math.Float64bits(pushgroups.TimeValue(p.DefaultTimestamp)), 0)
-			return out.end()
+		timeSeries.setPathLabels(out)
+		out.emit = func(b *model.Batch) error {
+			timeSeries.observe(b)
+			return r.store(b)
 		}
-		kind, params, _ := mime.ParseMediaType(string(req.Header.ContentType())) // Scripts send text with any type.
-		if kind != "application/vnd.google.protobuf" {
-			return r.parseText(req.Body(), p, out)
-		}
-		if params["proto"] != "io.prometheus.client.MetricFamily" || params["encoding"] != "delimited" {
-			return fmt.Errorf("%w: protobuf requires proto=io.prometheus.client.MetricFamily and encoding=delimited", ErrUnsupported)
-		}
-		body, err := r.decompress(string(req.Header.ContentEncoding()), req.Body())
-		if err != nil {
-			return err
-		}
-		return parseFamilies(body, p.DefaultTimestamp, out)
+		return r.parsePush(req, p, out)
 	})
+	if err != nil {
+		return nil, err
+	}
+
+	key, err := r.pushTimeKey(timeSeries, len(req.Body()) > 0)
+	if key == nil {
+		return nil, err
+	}
+	return &model.Batch{
+		Series: []model.BatchSeries{{Key: key, To: 1}},
+		T:      []int64{p.DefaultTimestamp},
+		V:      []float64{pushgroups.TimeValue(p.DefaultTimestamp)},
+	}, nil
+}
+
+// parsePush adds the samples in the body of a push to a batch.
+func (r *Request) parsePush(req *fasthttp.Request, p *textParams, out *textBatch) error {
+	kind, params, _ := mime.ParseMediaType(string(req.Header.ContentType())) // Scripts send text with any type.
+	if kind != "application/vnd.google.protobuf" {
+		return r.parseText(req.Body(), p, out)
+	}
+	if params["proto"] != "io.prometheus.client.MetricFamily" || params["encoding"] != "delimited" {
+		return fmt.Errorf("%w: protobuf requires proto=io.prometheus.client.MetricFamily and encoding=delimited", ErrUnsupported)
+	}
+
+	body, err := r.decompress(string(req.Header.ContentEncoding()), req.Body())
+	if err != nil {
+		return err
+	}
+	return parseFamilies(body, p.DefaultTimestamp, out)
 }

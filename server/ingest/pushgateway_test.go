@@ -33,12 +33,12 @@ func TestPushPaths(t *testing.T) {
 	}
 }
 
-func TestPushStoresItsTimeInTheSameBatch(t *testing.T) {
+func TestPushStoresItsTimeLast(t *testing.T) {
 	s := &recorder{}
 	require.Equal(t, 200, call(t, newHandler(t, s, nil), "PUT /metrics/job/a/x/1?timestamp=1700000000500", gzipped("m 7\n")).StatusCode())
 	require.Equal(t, []string{`{__name__="m", job="a", x="1"}`, `{__name__="push_time_seconds", job="a", x="1"}`}, s.series())
-	require.Equal(t, []int64{1700000000500, 1700000000500}, s.batches[0].T)
-	require.Equal(t, []float64{7, 1700000000.5}, s.batches[0].V)
+	require.Equal(t, []int64{1700000000500}, s.batches[1].T)
+	require.Equal(t, []float64{1700000000.5}, s.batches[1].V)
 }
 
 func TestPushTimeOutsideScope(t *testing.T) {

@@ -32,14 +32,12 @@ type extraLabel struct {
 
 // textBatch collects the samples of a text and emits them in batches.
 type textBatch struct {
-	d      *decoder
-	emit   func(*model.Batch) error
-	reject func(key []byte, reason error) // called for invalid series, which are skipped
-	budget *budget
-	extra  []extraLabel // sorted by name, without duplicates
-	// trailer, if not nil, adds samples to the last batch once the whole input has been parsed.
-	trailer    func() error
-	collisions *collisions // nil if they are not checked
+	d          *decoder
+	emit       func(*model.Batch) error
+	reject     func(key []byte, reason error) // called for invalid series, which are skipped
+	budget     *budget
+	extra      []extraLabel // sorted by name, without duplicates
+	collisions *collisions  // nil if they are not checked
 
 	key   []byte            // of the current series
 	input uint64            // hash of the current series as sent, if collisions are checked
@@ -195,11 +193,6 @@ func (t *textBatch) flush() error {
 
 // finish emits the last batch, and returns a *BadLines if any line was skipped.
 func (t *textBatch) finish() error {
-	if t.trailer != nil {
-		if err := t.trailer(); err != nil {
-			return err
-		}
-	}
 	if err := t.flush(); err != nil || t.bad.Count == 0 {
 		return err
 	}

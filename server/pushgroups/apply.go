@@ -4,20 +4,22 @@ import (
 	"context"
 	"slices"
 
-	"github.com/prometheus/prometheus/model/labels"
-
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/recordtable"
 )
 
 // Apply durably changes the group of a push whose samples are stored, and marks the series that it ends as stale. It fails
 // with ErrLimit or with the errors of the storage. Deleting a group that does not exist, or is not the sender's, has no effect.
+// Nor has any push until all members of a cluster support groups.
 func (s *Service) Apply(ctx context.Context, p *Push) error {
-	if p.tooLarge {
-		return errGroupTooLarge()
-	}
 	if err := s.awaitOpen(ctx); err != nil {
 		return err
+	}
+	if !s.keepsGroup(p) {
+		return nil
+	}
+	if p.tooLarge {
+		return errGroupTooLarge()
 	}
 
 	lock := &s.applying[p.grouping.Hash()%uint64(len(s.applying))]
@@ -59,7 +61,7 @@ func (s *Service) Apply(ctx context.Context, p *Push) error {
 
 // commit makes one attempt to change the records. It returns the new group, and the stored keys of the series that have ended.
 func (s *Service) commit(ctx context.Context, p *Push, keys keyMapper) (next *group, ended [][]byte, _ error) {
-	previous := slices.DeleteFunc(s.load(prefixOf(p.grouping)), func(g *group) bool { return !p.mayChange(g, keys) })
+	previous := slices.DeleteFunc(s.load(p.grouping), func(g *group) bool { return !p.mayChange(g, keys) })
 	next = p.result(previous)
 	if len(previous) == 0 && len(next.series) == 0 {
 		return next, nil, nil
@@ -92,7 +94,16 @@ func (s *Service) commit(ctx context.Context, p *Push, keys keyMapper) (next *gr
 	if _, err := s.append(ctx, markStale(ended, endedAt)); err != nil {
 		return nil, nil, err
 	}
-	return next, ended, s.o.Records.ChangeRecords(ctx, change)
+	return next, ended, s.changeRecords(ctx, change)
+}
+
+// changeRecords commits a change of groups, and updates their usage.
+func (s *Service) changeRecords(ctx context.Context, change *model.RecordChange) error {
+	if err := s.o.Records.ChangeRecords(ctx, change); err != nil {
+		return err
+	}
+	s.usage.update(change.Changes)
+	return nil
 }
 
 // endedKeys returns the stored keys that only the previous groups have, except those that the push has sent with timestamps.
@@ -128,48 +139,4 @@ func (s *Service) append(ctx context.Context, b *model.Batch) (model.AppendResul
 		return model.AppendResult{}, nil
 	}
 	return s.o.Appender.Append(ctx, b)
-}
-
-// RemoveSeries removes the stored series that match any selector from their groups, if a deletion of their samples from minT to
-// maxT includes the present. It must precede that deletion, or a repeat would restore them. The times are Unix milliseconds.
-func (s *Service) RemoveSeries(ctx context.Context, selectors [][]*labels.Matcher, minT, maxT int64) error {
-	now := s.now()
-	if minT > now || maxT < now-s.o.Lookback.Milliseconds() {
-		return nil
-	}
-	if err := s.sync(ctx); err != nil {
-		return err
-	}
-
-	keys := s.newKeyMapper()
-	return recordtable.Retry(ctx, func() error {
-		for _, g := range s.load(groupPrefix) {
-			before := len(g.series)
-			g.series = slices.DeleteFunc(g.series, func(x series) bool { return matchesAny(selectors, keys.storedKey(g, &x)) })
-			if len(g.series) == before {
-				continue
-			}
-			if err := s.save(ctx, g); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-func matchesAny(selectors [][]*labels.Matcher, key []byte) bool {
-	if key == nil {
-		return false
-	}
-	ls := model.UnsortedKeyLabels(key)
-	return slices.ContainsFunc(selectors, func(ms []*labels.Matcher) bool { return labels.Selector(ms).Matches(ls) })
-}
-
-// save stores a loaded group, unless its record has changed since.
-func (s *Service) save(ctx context.Context, g *group) error {
-	change, err := g.change()
-	if err != nil {
-		return err
-	}
-	return s.o.Records.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{g.guard()}, Changes: []model.Change{change}})
 }

@@ -11,8 +11,8 @@
 //  1. A node reads the records for a slot only after every clock has passed that slot.
 //  2. If a slot begins between the timestamp of a change and its commit, the change is stored again just after that slot.
 //
-// A push that has stored its samples without changing the record is found through push_time_seconds (adopt.go). That
-// happens on a node of an earlier release, and after a crash or a failover between the two steps.
+// A push that fails between the two steps has stored its samples once, and the group continues with its previous values.
+// A cluster has groups only while all of its members support them (upgrade.go).
 //
 // A Service is safe for concurrent use, and accesses only what its Options supply. A Push is not.
 package pushgroups

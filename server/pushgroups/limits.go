@@ -27,43 +27,24 @@ func errGroupTooLarge() error {
 		ErrLimit, maxGroupSeries, model.MaxRecordValue>>10, storeOnceAdvice)
 }
 
-// usage is the total size of some groups.
-type usage struct{ groups, series, bytes int }
-
-func (u *usage) add(h *header) {
-	u.groups++
-	u.series += h.Series
-	u.bytes += h.Bytes
-}
-
 // checkShare returns an error if replacing some groups by next would exceed the limits of its share. Concurrent pushes
-// can exceed them by their own size.
+// can exceed them by their own size, and the changes of other nodes count from the next call of Repeat.
 func (s *Service) checkShare(next *group, replaced []*group) error {
-	var own, others, before usage
-	own.add(&next.header)
-	isReplaced := map[string]bool{}
+	var before usage
 	for _, g := range replaced {
-		isReplaced[g.key] = true
 		if g.Team == next.Team && g.Share == next.Share {
-			before.add(&g.header)
+			before.add(usageOf(&g.header))
 		}
 	}
 
-	// A group that does not grow can always be pushed. This also spares most pushes the reading of all records.
-	if own.series <= before.series && own.bytes <= before.bytes {
+	// A group that does not grow can always be pushed.
+	if next.Series <= before.series && next.Bytes <= before.bytes {
 		return nil
 	}
 
-	for _, r := range s.o.Records.Records(groupPrefix) {
-		h, _, err := decodeHeader(r.Value)
-		switch {
-		case err != nil || isReplaced[r.Key] || h.Team != next.Team:
-		case h.Share == next.Share:
-			own.add(&h)
-		default:
-			others.add(&h)
-		}
-	}
+	s.usage.ensureLoaded(s.records)
+	own, others := s.usage.without(shareID{next.Team, next.Share}, replaced)
+	own.add(usageOf(&next.header))
 
 	for _, limit := range []struct {
 		unit          string

@@ -131,7 +131,7 @@ func (p *Push) withGroupingLabels(key []byte) []byte {
 
 func (p *Push) put(x series) {
 	p.bytes += x.size()
-	if p.bytes > maxGroupBytes || len(p.series) > maxGroupSeries {
+	if p.bytes > maxGroupBytes || len(p.series) > maxGroupSeries+1 { // TimeMetric does not count.
 		p.tooLarge = true
 		return
 	}

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/golang/snappy"
 	"github.com/prometheus/prometheus/model/labels"
@@ -52,19 +54,36 @@ func prefixOf(grouping labels.Labels) string {
 	return fmt.Sprintf("%s%x/", groupPrefix, sum[:16])
 }
 
-// load returns the groups whose keys have a prefix.
-func (s *Service) load(prefix string) (groups []*group) {
-	for _, r := range s.o.Records.Records(prefix) {
-		g, err := decodeGroup(r.Value)
-		if err != nil {
-			g = &group{err: fmt.Errorf("%w: %s: %w", errCorrupt, r.Key, err)}
+// records returns the records of all groups, sorted by key. Their values are not copied, and must not be modified.
+func (s *Service) records() (records []model.Record) {
+	for r := range s.o.Records.AllRecords() {
+		if strings.HasPrefix(r.Key, groupPrefix) {
+			records = append(records, r)
 		}
+	}
 
-		g.key = r.Key
-		g.rev = r.Rev
-		groups = append(groups, g)
+	slices.SortFunc(records, func(a, b model.Record) int { return strings.Compare(a.Key, b.Key) })
+	return records
+}
+
+// load returns the groups of all senders with some grouping labels.
+func (s *Service) load(grouping labels.Labels) (groups []*group) {
+	for _, r := range s.o.Records.Records(prefixOf(grouping)) {
+		groups = append(groups, groupOf(r))
 	}
 	return groups
+}
+
+// groupOf decodes a record. No memory budget covers the result, so a loop over all records must not retain it.
+func groupOf(r model.Record) *group {
+	g, err := decodeGroup(r.Value)
+	if err != nil {
+		g = &group{err: fmt.Errorf("%w: %s: %w", errCorrupt, r.Key, err)}
+	}
+
+	g.key = r.Key
+	g.rev = r.Rev
+	return g
 }
 
 func (g *group) guard() model.Guard { return model.Guard{Key: g.key, Rev: g.rev} }
@@ -77,6 +96,10 @@ func (g *group) change() (model.Change, error) {
 
 	g.Version = formatVersion
 	g.Series = len(g.series)
+	if slices.ContainsFunc(g.series, isPushTime) { // The client has not sent it, so it does not count toward the limits.
+		g.Series--
+	}
+
 	g.Bytes = len(g.Scope) + labelBytes(g.Labels)
 	var body []byte
 	for i := range g.series {

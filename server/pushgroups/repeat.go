@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -16,6 +17,7 @@ const (
 	// stageTimeout limits each read and write of a repeat, so that an unavailable shard does not stop the others.
 	stageTimeout = 10 * time.Second
 	batchSeries  = 10_000
+	batchBytes   = 1 << 20
 	// logInterval is the minimum time between two warnings.
 	logInterval = 10 * time.Minute
 )
@@ -29,13 +31,13 @@ func (s *Service) Run(ctx context.Context) {
 
 	var loggedAt time.Time
 	for {
-		hasGroups, err := s.Repeat(ctx)
+		hasWork, err := s.Repeat(ctx)
 		if err != nil && ctx.Err() == nil && s.o.Clock.Now().Sub(loggedAt) >= logInterval {
 			s.o.Logger.Warn("failed to repeat samples of push groups; retrying", "err", err)
 			loggedAt = s.o.Clock.Now()
 		}
 
-		if !hasGroups {
+		if !hasWork {
 			select {
 			case <-changed:
 			case <-ctx.Done():
@@ -47,38 +49,34 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// Repeat stores the samples of all groups for the slots that are due. mayHaveGroups is false if it has found that there are none.
-func (s *Service) Repeat(ctx context.Context) (mayHaveGroups bool, _ error) {
+// Repeat stores the samples of all groups for the slots that are due. hasWork is false if no further call is needed until
+// a group is pushed.
+func (s *Service) Repeat(ctx context.Context) (hasWork bool, _ error) {
+	if _, anyLacks := s.support(); anyLacks {
+		return true, withTimeout(ctx, s.deleteAll)
+	}
+
+	isRecorded, supportErr := s.recordSupport(ctx)
+	if s.usage.refresh(s.records) == 0 {
+		return !isRecorded, supportErr
+	}
+
 	done := progressTable.Get(s.o.Records, progressKey).Value
 	slots := s.schedule().due(done, s.now())
 	if len(slots) == 0 {
-		return true, nil
-	}
-	if len(s.o.Records.Records(groupPrefix)) == 0 {
-		return false, nil
+		return true, supportErr
 	}
 
 	// Outdated records would revive a deleted group, or replace a newer value.
 	if err := withTimeout(ctx, s.sync); err != nil {
 		return true, err
 	}
-	groups := s.load(groupPrefix)
-	keys := s.newKeyMapper()
-	last := slots[len(slots)-1]
 
-	// The alerts on these series must continue even if some shards cannot be read.
-	adoptErr := withTimeout(ctx, func(ctx context.Context) error { return s.adopt(ctx, groups, keys, done, last) })
-
-	rejected, err := s.store(ctx, groups, keys, slots)
+	skipped, err := s.store(ctx, slots)
 	if err == nil {
-		err = withTimeout(ctx, func(ctx context.Context) error { return s.recordProgress(ctx, last) })
+		err = withTimeout(ctx, func(ctx context.Context) error { return s.recordProgress(ctx, slots[len(slots)-1]) })
 	}
-
-	problems := []error{err, rejected, adoptErr}
-	for _, g := range groups {
-		problems = append(problems, g.err)
-	}
-	return true, errors.Join(problems...)
+	return true, errors.Join(err, skipped)
 }
 
 func withTimeout(ctx context.Context, stage func(context.Context) error) error {
@@ -87,8 +85,9 @@ func withTimeout(ctx context.Context, stage func(context.Context) error) error {
 	return stage(ctx)
 }
 
-// store writes the current values for some slots. rejected describes a series that the storage has rejected.
-func (s *Service) store(ctx context.Context, groups []*group, keys keyMapper, slots []int64) (rejected, err error) {
+// store writes the current values for some slots. skipped describes a corrupt group, and a series that the storage has rejected.
+func (s *Service) store(ctx context.Context, slots []int64) (skipped, err error) {
+	var rejected error
 	flush := func(b *model.Batch) {
 		appendErr := withTimeout(ctx, func(ctx context.Context) error {
 			res, err := s.append(ctx, b)
@@ -103,33 +102,65 @@ func (s *Service) store(ctx context.Context, groups []*group, keys keyMapper, sl
 
 	c := s.schedule()
 	b := &model.Batch{}
-	for key, x := range newestValues(groups, keys) {
+	size := 0
+	corrupt := s.eachNewestValue(func(key []byte, x *series) {
 		if timestamps := c.after(x.pushedAt, slots); len(timestamps) > 0 {
-			x.addTo(b, []byte(key), timestamps...)
+			x.addTo(b, key, timestamps...)
+			size += len(key) + len(x.histogram)*len(timestamps)
 		}
-		if len(b.Series) == batchSeries {
+		if len(b.Series) == batchSeries || size >= batchBytes {
 			flush(b)
 			b = &model.Batch{}
+			size = 0
 		}
-	}
+	})
 
 	flush(b)
-	return rejected, err
+	return errors.Join(rejected, corrupt), err
 }
 
-// newestValues returns the values of all groups by stored key. If several groups have a series, the last push wins.
-func newestValues(groups []*group, keys keyMapper) map[string]*series {
-	newest := map[string]*series{}
-	for _, g := range groups {
+// eachNewestValue visits each stored key once. If several groups have a series, the last push wins. It decodes the groups twice,
+// so that it retains only a hash and a time per series. The error describes a corrupt group.
+func (s *Service) eachNewestValue(visit func(key []byte, x *series)) error {
+	records := s.records()
+	keys := s.newKeyMapper()
+	seed := maphash.MakeSeed()
+
+	lastPush := map[uint64]int64{}
+	_ = s.eachValue(records, keys, func(key []byte, x *series) { // The second pass returns the same error.
+		id := maphash.Bytes(seed, key)
+		lastPush[id] = max(lastPush[id], x.pushedAt)
+	})
+
+	return s.eachValue(records, keys, func(key []byte, x *series) {
+		id := maphash.Bytes(seed, key)
+		if pushedAt, isPending := lastPush[id]; isPending && pushedAt == x.pushedAt {
+			delete(lastPush, id)
+			visit(key, x)
+		}
+	})
+}
+
+// eachValue visits the series that are repeated, with their stored keys. The error describes a corrupt group.
+func (s *Service) eachValue(records []model.Record, keys keyMapper, visit func(key []byte, x *series)) (corrupt error) {
+	for _, r := range records {
+		g := groupOf(r)
+		if g.err != nil {
+			corrupt = g.err
+		}
+
+		// The scope of a removed team can now belong to another one.
+		if g.Team != "" && s.o.IsTeamRemoved(g.Team) {
+			continue
+		}
+
 		for i := range g.series {
-			x := &g.series[i]
-			key := keys.storedKey(g, x)
-			if other := newest[string(key)]; key != nil && (other == nil || x.pushedAt >= other.pushedAt) {
-				newest[string(key)] = x
+			if key := keys.storedKey(g, &g.series[i]); key != nil {
+				visit(key, &g.series[i])
 			}
 		}
 	}
-	return newest
+	return corrupt
 }
 
 func (s *Service) recordProgress(ctx context.Context, slot int64) error {

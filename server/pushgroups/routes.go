@@ -41,12 +41,22 @@ func (s *Service) Routes() []routing.Route {
 // list returns the groups whose series are all in the scope of the request.
 func (s *Service) list(ctx context.Context, _ routing.Params) (any, error) {
 	keys := s.newKeyMapper()
+	within := scope.Of(ctx)
 	listed := []ListedGroup{}
-	for _, g := range s.load(groupPrefix) {
-		if g.err == nil && keys.isWithin(g, scope.Of(ctx)) {
-			listed = append(listed, ListedGroup{
-				Labels: g.Labels, Path: pathOf(g.Labels), Team: g.Team, Series: len(g.series), LastPush: time.UnixMilli(g.PushedAt).UTC()})
+	for _, r := range s.records() {
+		h, _, err := decodeHeader(r.Value)
+		if err != nil {
+			continue
 		}
+
+		// Only a scope requires the series.
+		if within != nil {
+			if g := groupOf(r); g.err != nil || !keys.isWithin(g, within) {
+				continue
+			}
+		}
+		listed = append(listed, ListedGroup{
+			Labels: h.Labels, Path: pathOf(h.Labels), Team: h.Team, Series: h.Series, LastPush: time.UnixMilli(h.PushedAt).UTC()})
 	}
 
 	slices.SortStableFunc(listed, func(a, b ListedGroup) int {

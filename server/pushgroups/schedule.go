@@ -7,6 +7,8 @@ const (
 	maxInterval = 15_000
 	// maxClockSkew is how much the clocks of a cluster's healthy nodes can differ.
 	maxClockSkew = 2_000
+	// maxPushDuration is how long after its timestamp a push can store its samples.
+	maxPushDuration = 60_000
 )
 
 const (
@@ -83,4 +85,18 @@ func (c schedule) after(pushedAt int64, slots []int64) []int64 {
 		slots = slots[1:]
 	}
 	return slots
+}
+
+// newestSample returns the timestamp of the last sample that has been stored for a value.
+func (c schedule) newestSample(pushedAt int64, done progress, now int64) int64 {
+	// A restored store has no progress, and that of a clock that was far ahead is wrong.
+	slot := done.Slot
+	if slot == 0 || slot > now {
+		slot = c.slotAt(now)
+	}
+
+	if len(c.after(pushedAt, []int64{slot})) == 0 {
+		return pushedAt
+	}
+	return slot
 }

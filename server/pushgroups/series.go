@@ -13,6 +13,9 @@ import (
 // TimeMetric is the series with the time of a group's last push, as in the Pushgateway.
 const TimeMetric = "push_time_seconds"
 
+// TimeValue returns the value of TimeMetric for a push at t, in Unix milliseconds.
+func TimeValue(t int64) float64 { return float64(t) / 1000 }
+
 // series is the current value of a series in a group.
 type series struct {
 	key       []byte // canonical, before relabeling
@@ -26,6 +29,8 @@ type series struct {
 func staleMarker() *series { return &series{value: math.Float64frombits(value.StaleNaN)} }
 
 func (x *series) name() string { return string(model.KeyValue(x.key, commonmodel.MetricNameLabel)) }
+
+func isPushTime(x series) bool { return x.name() == TimeMetric }
 
 // size returns the bytes that count toward the limits. It does not depend on a float value, so a repeated push needs no check.
 func (x *series) size() int { return fixedBytes + len(x.key) + len(x.histogram) }

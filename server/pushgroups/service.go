@@ -3,11 +3,10 @@ package pushgroups
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"sync"
 	"time"
-
-	"github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -17,6 +16,13 @@ import (
 // Appender stores batches. It is called concurrently, and must not keep them.
 type Appender interface {
 	Append(context.Context, *model.Batch) (model.AppendResult, error)
+}
+
+// RecordStore has the records of the groups. It is called concurrently.
+type RecordStore interface {
+	model.WatchableRecordStore
+	// AllRecords iterates over all records without copying them. Their values never change. The loop must not call the store.
+	AllRecords() iter.Seq[model.Record]
 }
 
 // Relabeler determines the series in which a pushed one is stored.
@@ -33,18 +39,22 @@ type Cluster interface {
 	Now() time.Time
 	// SyncMetadata waits until this node has all records that were written before.
 	SyncMetadata(context.Context) error
+	// PushGroupSupport reports whether all members are known to keep groups, and whether any is known not to. It does not block.
+	PushGroupSupport() (all, anyLacks bool)
 }
 
-// Options are the dependencies of a Service. All but Cluster are required.
+// Options are the dependencies of a Service. All but Cluster and IsTeamRemoved are required.
 type Options struct {
-	Records   model.WatchableRecordStore
+	Records   RecordStore
 	Appender  Appender
-	Queryable storage.Queryable
 	Relabeler Relabeler
 	Cluster   Cluster       // nil on a standalone server
 	Lookback  time.Duration // of queries
 	Clock     clock.Clock
 	Logger    *slog.Logger
+
+	// IsTeamRemoved reports whether a team no longer exists. Its groups are then not repeated.
+	IsTeamRemoved func(id string) bool
 }
 
 // Service keeps the groups of a server.
@@ -54,6 +64,8 @@ type Service struct {
 
 	// applying serializes the pushes to a group on this node, which would otherwise retry each other's conflicts.
 	applying [256]sync.Mutex
+
+	usage usageIndex
 }
 
 // New returns a Service whose Apply waits for Open.
@@ -61,6 +73,10 @@ func New() *Service { return &Service{opened: make(chan struct{})} }
 
 // Open supplies the storage. It must be called once, before any method other than Apply and Routes.
 func (s *Service) Open(o Options) {
+	if o.IsTeamRemoved == nil {
+		o.IsTeamRemoved = func(string) bool { return false }
+	}
+
 	s.o = o
 	close(s.opened)
 }

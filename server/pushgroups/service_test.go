@@ -3,9 +3,11 @@ package pushgroups_test
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -44,9 +46,15 @@ type fixture struct {
 	service *pushgroups.Service
 
 	beforeChange func() // called once, before the next change of the records
+	beforeAppend func() // called before each append of the service
+	removedTeam  string
+	rejectedName string // of a metric that clients cannot write
+	scans        int    // calls of AllRecords
 }
 
-func newFixture(t *testing.T) *fixture {
+func newFixture(t *testing.T) *fixture { return newNodeFixture(t, nil) }
+
+func newNodeFixture(t *testing.T, cluster pushgroups.Cluster) *fixture {
 	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Shards: 1})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
@@ -55,11 +63,12 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{DB: db, t: t, clock: clock.NewManual(start), service: pushgroups.New()}
 	f.query, err = query.New(db, nil)
 	require.NoError(t, err)
-	f.ingest, err = ingest.New(db, &ingest.Options{Clock: f.clock, PushGroups: f.service})
+	f.ingest, err = ingest.New(limitedStore{f}, &ingest.Options{Clock: f.clock, PushGroups: f.service})
 	require.NoError(t, err)
 
-	f.service.Open(pushgroups.Options{Records: f, Appender: db, Queryable: f.query.Queryable(), Relabeler: f.ingest,
-		Lookback: 5 * time.Minute, Clock: f.clock, Logger: slog.New(slog.DiscardHandler)})
+	f.service.Open(pushgroups.Options{Records: f, Appender: f, Relabeler: f.ingest, Cluster: cluster,
+		IsTeamRemoved: func(id string) bool { return id == f.removedTeam },
+		Lookback:      5 * time.Minute, Clock: f.clock, Logger: slog.New(slog.DiscardHandler)})
 	return f
 }
 
@@ -69,6 +78,28 @@ func (f *fixture) ChangeRecords(ctx context.Context, c *model.RecordChange) erro
 		hook()
 	}
 	return f.DB.ChangeRecords(ctx, c)
+}
+
+func (f *fixture) AllRecords() iter.Seq[model.Record] {
+	f.scans++
+	return f.DB.AllRecords()
+}
+
+func (f *fixture) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	if f.beforeAppend != nil {
+		f.beforeAppend()
+	}
+	return f.DB.Append(ctx, b)
+}
+
+// limitedStore rejects a batch that starts with the metric rejectedName.
+type limitedStore struct{ f *fixture }
+
+func (s limitedStore) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	if len(b.Series) > 0 && string(model.KeyValue(b.Series[0].Key, "__name__")) == s.f.rejectedName {
+		return model.AppendResult{Rejected: []model.Rejection{{Err: model.ErrSeriesLimit}}}, nil
+	}
+	return s.f.DB.Append(ctx, b)
 }
 
 // sender is the operator if it has no selector.
@@ -221,7 +252,7 @@ func TestNativeHistogramStaysAndEnds(t *testing.T) {
 
 	push("/metrics/job/a", 3)
 	f.expectLasting("histogram_count(h)", `{job="a"} 3`)
-	push("/api/v1/import/prometheus/metrics/job/a", 5)
+	push("/metrics/job/a", 5)
 	f.expectLasting("histogram_count(h)", `{job="a"} 5`)
 	f.push("DELETE /metrics/job/a", "")
 	f.expectLasting("histogram_count(h)")
@@ -239,7 +270,7 @@ func TestRepeatsKeepTheStartTimestamp(t *testing.T) {
 
 	stored := &lastBatch{}
 	repeater := pushgroups.New()
-	repeater.Open(pushgroups.Options{Records: f, Appender: stored, Queryable: f.query.Queryable(), Relabeler: f.ingest, Lookback: 5 * time.Minute, Clock: f.clock})
+	repeater.Open(pushgroups.Options{Records: f, Appender: stored, Relabeler: f.ingest, Lookback: 5 * time.Minute, Clock: f.clock})
 	f.clock.Advance(2 * interval)
 	_, err := repeater.Repeat(t.Context())
 	require.NoError(t, err)
@@ -275,16 +306,193 @@ func TestFrequentPushesAreNotRepeated(t *testing.T) {
 	require.Len(t, f.Records("rules/push-groups/"), 1)
 }
 
-// TestPushToAnEarlierReleaseIsAdopted uses the import path, which stores what such a node does.
-func TestPushToAnEarlierReleaseIsAdopted(t *testing.T) {
+func TestFailedPushChangesNeitherGroupNorTime(t *testing.T) {
 	f := newFixture(t)
-	f.push("PUT /metrics/job/a", "m 1\nother 1\n")
-	f.push("PUT /metrics/job/a/x/1", "m 1\n")
-	f.repeatAfter(time.Minute)
-	f.push("POST /api/v1/import/prometheus/metrics/job/a", "m 2\n")
+	by := sender{team: "a", selector: `{env!="prod"}`}
+	f.pushAs(by, "PUT /metrics/job/a", "m 1\n")
+	pushed := fmt.Sprintf(`{job="a"} %v`, pushgroups.TimeValue(f.clock.Now().UnixMilli()))
 
+	for _, body := range []string{"m 2\nm{env=\"prod\"} 2\n", "m 3\n" + numberedSeries("large", 10_000)} {
+		f.repeatAfter(time.Minute)
+		status, _ := f.sendAs(by, "PUT /metrics/job/a", body)
+		require.Equal(t, 400, status)
+		f.repeatAfter(interval)
+		f.expectLasting("m", `m{job="a"} 1`)
+		f.expect("max_over_time(push_time_seconds[1h])", pushed)
+	}
+
+	// Nor does a group continue with the push of another sender.
+	f.push("POST /api/v1/import/prometheus/metrics/job/a", "m 4\n")
 	f.repeatAfter(interval)
-	f.expectLasting(`{__name__=~"m|other"}`, `m{job="a"} 2`, `other{job="a"} 1`, `m{job="a", x="1"} 1`)
+	f.expectLasting("m", `m{job="a"} 1`)
+}
+
+func TestPushTimeReplacesThatInTheBody(t *testing.T) {
+	f := newFixture(t)
+	f.push("PUT /metrics/job/a", "push_time_seconds 1\n")
+	f.expectLasting("push_time_seconds > bool 1", `{job="a"} 1`)
+}
+
+func TestRejectedPushTimeIsNotRepeated(t *testing.T) {
+	f := newFixture(t)
+	f.rejectedName = pushgroups.TimeMetric
+	status, response := f.sendAs(sender{}, "PUT /metrics/job/a", "m 1\n")
+	require.Equal(t, 400, status)
+	require.Contains(t, response, "stored without push_time_seconds")
+	f.expectLasting(`{job="a"}`, `m{job="a"} 1`)
+}
+
+func TestPushTimeHasTheLabelsThatTheScopeRequires(t *testing.T) {
+	f := newFixture(t)
+	by := sender{team: "shop", selector: `{namespace=~"shop-.*", env!="prod"}`}
+	f.pushAs(by, "PUT /metrics/job/a", "m{namespace=\"shop-eu\",env=\"test\",x=\"1\"} 1\n")
+	f.expectLasting("sgn(push_time_seconds)", `{job="a", namespace="shop-eu"} 1`)
+
+	const mixed = "m{namespace=\"shop-eu\"} 1\nm{namespace=\"shop-us\"} 1\n"
+	for _, body := range []string{mixed, ""} {
+		status, response := f.sendAs(by, "PUT /metrics/job/b", body)
+		require.Equal(t, 400, status)
+		require.Contains(t, response, "add /namespace/<value> to the path")
+	}
+	f.pushAs(by, "PUT /api/v1/import/prometheus/metrics/job/b", mixed)
+	require.Len(t, f.Records("rules/push-groups/"), 1)
+
+	f.pushAs(by, "DELETE /metrics/job/a", "")
+	f.expectLasting("push_time_seconds")
+}
+
+func TestDeletionRemovesASeriesOnlyWithItsNewestSample(t *testing.T) {
+	for name, tc := range map[string]struct {
+		age, from, to time.Duration // before the deletion
+		isRemoved     bool
+	}{
+		"ends two minutes ago":      {time.Hour, 2 * time.Hour, 2 * time.Minute, false},
+		"ends before the last slot": {time.Hour, 2 * time.Hour, 2 * time.Second, false},
+		"starts after it":           {time.Hour, 0, -time.Hour, false},
+		"has only the last slot":    {time.Hour, 2 * time.Second, 0, true},
+		"has the only sample":       {5 * time.Second, 6 * time.Second, 4 * time.Second, true},
+		"ends before that sample":   {5 * time.Second, time.Hour, 6 * time.Second, false},
+	} {
+		f := newFixture(t)
+		f.push("PUT /metrics/job/a", "m 1\n")
+		f.repeatAfter(tc.age)
+
+		now := f.clock.Now()
+		selectors := [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "job", "a")}}
+		require.NoError(t, f.service.RemoveSeries(t.Context(), selectors, now.Add(-tc.from).UnixMilli(), now.Add(-tc.to).UnixMilli()))
+		require.Equal(t, tc.isRemoved, len(f.Records("rules/push-groups/")) == 0, name)
+	}
+}
+
+// upgradingCluster is a cluster whose members the test upgrades.
+type upgradingCluster struct {
+	clock         *clock.Manual
+	all, anyLacks bool
+}
+
+func (c *upgradingCluster) NodeName() string                       { return "n1" }
+func (c *upgradingCluster) Now() time.Time                         { return c.clock.Now() }
+func (c *upgradingCluster) SyncMetadata(context.Context) error     { return nil }
+func (c *upgradingCluster) PushGroupSupport() (all, anyLacks bool) { return c.all, c.anyLacks }
+
+func TestGroupsRequireAllMembers(t *testing.T) {
+	c := &upgradingCluster{}
+	f := newNodeFixture(t, c)
+	c.clock = f.clock
+
+	for _, step := range []struct {
+		name                 string
+		all, anyLacks, keeps bool
+	}{
+		{"an old member", false, true, false},
+		{"it is down", false, false, false},
+		{"it is upgraded", true, false, true},
+		{"it is down after its upgrade", false, false, true},
+		{"it is rolled back", false, true, false},
+		{"it is down after its rollback", false, false, false},
+	} {
+		t.Log(step.name)
+		c.all = step.all
+		c.anyLacks = step.anyLacks
+		f.repeatAfter(10 * time.Minute)
+		if step.anyLacks {
+			require.Empty(t, f.Records("rules/push-groups/"))
+		}
+
+		job := strings.ReplaceAll(step.name, " ", "_")
+		f.push("PUT /metrics/job/"+job, "m 1\n")
+		expr := fmt.Sprintf("count(m{job=%q})", job)
+		f.expect(expr, "{} 1")
+		f.repeatAfter(10 * time.Minute)
+		if step.keeps {
+			f.expect(expr, "{} 1")
+		} else {
+			f.expect("m")
+		}
+	}
+}
+
+func TestGroupsOfARemovedTeamStop(t *testing.T) {
+	f := newFixture(t)
+	f.pushAs(tenant("a", "x"), "PUT /metrics/job/j", "m 1\n")
+	f.pushAs(tenant("b", "y"), "PUT /metrics/job/j", "m 2\n")
+	f.removedTeam = "a"
+	f.repeatAfter(10 * time.Minute)
+	f.expect("m", `m{job="j", tenant="y"} 2`)
+}
+
+func TestLastPushOfASharedSeriesWins(t *testing.T) {
+	f := newFixture(t)
+	f.push("PUT /metrics/job/a", "m{x=\"1\"} 1\n")
+	f.push("PUT /metrics/job/a/x/1", "m 2\n")
+	f.push("POST /metrics/job/a", "other 1\n")
+	f.expectLasting("m", `m{job="a", x="1"} 2`)
+	f.push("POST /metrics/job/a", "m{x=\"1\"} 3\n")
+	f.expectLasting("m", `m{job="a", x="1"} 3`)
+}
+
+func TestNewGroupsDoNotReadOtherGroups(t *testing.T) {
+	f := newFixture(t)
+	for i := range 20 {
+		f.push(fmt.Sprint("PUT /metrics/job/", i), "m 1\n")
+	}
+	require.Equal(t, 1, f.scans)
+}
+
+func TestRepeatAndListDoNotRetainDecodedGroups(t *testing.T) {
+	const groups, groupBytes = 24, 500 << 10
+	f := newFixture(t)
+	body := numberedSeries(strings.Repeat("m", 1000), 500)
+	for i := range groups {
+		f.push(fmt.Sprint("PUT /metrics/job/", i), body)
+	}
+	memory := func() (m runtime.MemStats) {
+		runtime.GC()
+		runtime.GC() // The second one empties the pools.
+		runtime.ReadMemStats(&m)
+		return m
+	}
+
+	before := memory()
+	listed, err := f.service.Routes()[0].Data(t.Context(), routing.Params{})
+	require.NoError(t, err)
+	require.Len(t, listed, groups)
+	require.Less(t, memory().TotalAlloc-before.TotalAlloc, uint64(groups*groupBytes/4))
+
+	f.beforeAppend = func() {
+		f.beforeAppend = nil
+		require.Less(t, memory().HeapAlloc, before.HeapAlloc+groups*groupBytes/2)
+	}
+	f.repeatAfter(time.Minute)
+	require.Nil(t, f.beforeAppend)
+}
+
+func numberedSeries(name string, n int) string {
+	var text strings.Builder
+	for i := range n {
+		fmt.Fprintf(&text, "%s{i=\"%d\"} 1\n", name, i)
+	}
+	return text.String()
 }
 
 func TestSendersChangeOnlyTheirOwnGroups(t *testing.T) {
@@ -351,13 +559,6 @@ func TestRepeatsFollowRelabelingAndDeletions(t *testing.T) {
 //tier:long
 func TestLimits(t *testing.T) {
 	f := newFixture(t)
-	body := func(series int) string {
-		var text strings.Builder
-		for i := range series - 1 { // push_time_seconds is the last one
-			fmt.Fprintf(&text, "m{i=\"%d\"} 1\n", i)
-		}
-		return text.String()
-	}
 	rejects := func(by sender, request, body, reason string) {
 		t.Helper()
 		status, response := f.sendAs(by, request, body)
@@ -366,13 +567,15 @@ func TestLimits(t *testing.T) {
 	}
 
 	first := tenant("a", "x")
-	rejects(first, "PUT /metrics/job/0", body(10_001), "a group can have 10000 series")
-	full := body(10_000)
+	rejects(first, "PUT /metrics/job/0", numberedSeries("m", 10_001), "a group can have 10000 series")
+	full := numberedSeries("m", 10_000)
 	for i := range 10 {
 		f.pushAs(first, fmt.Sprint("PUT /metrics/job/", i), full)
 	}
 	rejects(first, "PUT /metrics/job/new", "once 1\n", "this sender can have 100000 series")
 	f.expect("count(once)", "{} 1")
+	f.repeatAfter(0) // recomputes the usage from the records
+	rejects(first, "PUT /metrics/job/new", "once 1\n", "this sender can have 100000 series")
 
 	// Existing groups, other tenants and other teams are not affected, and a deletion frees its part.
 	f.pushAs(tenant("a", "y"), "PUT /metrics/job/new", "m 1\n")

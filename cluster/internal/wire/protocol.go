@@ -11,6 +11,9 @@ const LabelLimitVersion = 3
 // IrregularVersion is the first version of the protocol that can report irregular series in response to rpc.KindWrites.
 const IrregularVersion = 4
 
+// PushGroupsVersion is the first version of the protocol whose nodes apply the requests of Pushgateway clients to their groups.
+const PushGroupsVersion = 4
+
 // Protocol is the body of rpc.KindProtocol. It is zero until that message has arrived.
 type Protocol struct {
 	Version uint64

@@ -86,18 +86,43 @@ func TestPushGroupSurvivesFailover(t *testing.T) {
 	awaitValue(t, c.nodes[1].base, fmt.Sprintf("count(timestamp(push_time_seconds) > %d unless backup_rows)", time.Now().Unix()+5), "1")
 }
 
-// TestReleasedNodesAndPushGroups has one upgraded node in a cluster whose leaders run the last release.
+// TestReleasedNodesAndPushGroups requires that a cluster has groups only while none of its nodes runs the last release.
 //
 //tier:released
 func TestReleasedNodesAndPushGroups(t *testing.T) {
 	needRelease(t, *latest)
 	c := formClusterIn(t, "aaa", *latest, shortLookback, "--flush-interval=2h")
-	c.nodes[0].terminate(t)
-	c.launch(t, 0, program)
-	awaitReady(t, c.nodes[0].child, c.nodes[0].base+"/-/ready")
+	restart := func(i int, binary string) {
+		c.nodes[i].terminate(t)
+		c.launch(t, i, binary)
+		awaitReady(t, c.nodes[i].child, c.nodes[i].base+"/-/ready")
+	}
+	hasGroups := func(want int) error {
+		var groups []struct{ Path string }
+		if err := getJSON(t.Context(), c.nodes[0].base+"/api/v1/status/push_groups", &groups); err != nil {
+			return err
+		}
+		if len(groups) != want {
+			return fmt.Errorf("the groups are %v", groups)
+		}
+		return nil
+	}
 
+	restart(0, program)
+	restart(1, program)
 	pushBackup(t, c.nodes[0], 1)
-	awaitRepeats(t, c.nodes[1], "1")
-	pushBackup(t, c.nodes[1], 2)
-	awaitRepeats(t, c.nodes[1], "2")
+	awaitValue(t, c.nodes[2].base, "last_over_time(backup_rows[1h])", "1")
+	awaitValue(t, c.nodes[2].base, "absent(backup_rows)", "1")
+	require.NoError(t, hasGroups(0))
+
+	restart(2, program)
+	await(t, "the first group", func() error { // The node must first reconnect to the upgraded one.
+		pushBackup(t, c.nodes[0], 2)
+		return hasGroups(1)
+	})
+	awaitRepeats(t, c.nodes[2], "2")
+
+	restart(2, *latest)
+	await(t, "the deletion of the group", func() error { return hasGroups(0) })
+	awaitValue(t, c.nodes[2].base, "absent(backup_rows)", "1")
 }

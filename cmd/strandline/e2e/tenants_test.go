@@ -110,8 +110,8 @@ write-relabel-configs:
 	send(call{"/write?db=own", "text/plain", "m value=1"}, "shop", "", 200)
 	require.Contains(t, send(call{path: "/query?q=SHOW+DATABASES"}, "shop", "", 200), `[["own"]]`)
 
-	await(t, "the usage of the team", func() error { // one series per protocol, m, and three of push_time_seconds
-		const want = `strandline_usage_series{kind="team",name="shop"} 10`
+	await(t, "the usage of the team", func() error { // one series per protocol, m, and push_time_seconds of the accepted push
+		const want = `strandline_usage_series{kind="team",name="shop"} 8`
 		if !strings.Contains(send(call{path: "/metrics"}, "all", "", 200), want+"\n") {
 			return fmt.Errorf("no %s", want)
 		}

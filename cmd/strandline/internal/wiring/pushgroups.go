@@ -16,8 +16,7 @@ type pushFeature struct {
 func (f *pushFeature) Start(c *Core) error {
 	o := extend(c.ext.Pushes, &pushgroups.Options{
 		Records: c.documents(), Appender: c.Ingest.WithDrops(c.Arrivals.Observing(c.documents())),
-		Queryable: c.Query.Queryable(), Relabeler: c.Ingest,
-		Lookback: c.o.Lookback, Clock: c.o.Clock, Logger: c.o.Log})
+		Relabeler: c.Ingest, Lookback: c.o.Lookback, Clock: c.o.Clock, Logger: c.o.Log})
 
 	f.Service = c.Pushes
 	f.isStandalone = o.Cluster == nil
