@@ -228,7 +228,12 @@ func partialFallback(parts []*query.Trace) (why string) {
 }
 
 func (c *comparison) query(expr string, at times) (promql.Query, error) {
-	o := promql.NewPrometheusQueryOpts(true, 0, nil)
+	var useStarts *bool
+	if strings.Contains(expr, "start_timestamp(") && !c.ignoreStarts { // A default Prometheus has no result for it.
+		useStarts = new(true)
+	}
+
+	o := promql.NewPrometheusQueryOpts(true, 0, useStarts)
 	if at.step == 0 {
 		return c.ng.NewInstantQuery(context.Background(), c.q, o, expr, time.UnixMilli(at.start))
 	}
