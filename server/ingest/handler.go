@@ -89,7 +89,7 @@ type Handler struct {
 	clockEvidence clockEvidence
 	shared        *sharedTable
 	sharedReport  atomic.Pointer[sharedReport]
-	storedSamples atomic.Pointer[model.Reader] // nil until RejectSharedSeries
+	storedSamples atomic.Pointer[model.Reader] // nil until CompareWithStored
 
 	downsampled atomic.Pointer[downsampledData] // nil until ReportEstimates
 	overlaps    atomic.Pointer[overlapDetector] // nil until DetectOverlaps

@@ -26,15 +26,8 @@ import (
 var errSharedSeries = errors.New("several senders write to the same series, so only the samples of one are stored; " +
 	"give each Prometheus or agent its own external labels, and each OpenTelemetry process its own service.instance.id")
 
-const (
-	// evidencePeriod is how far back a series is inspected, in milliseconds. It is enough for intervals of five minutes.
-	evidencePeriod = 30 * 60_000
-	// sharedReadTimeout limits how long a slow read can delay a write. The write then proceeds without the check.
-	sharedReadTimeout = 2 * time.Second
-)
-
-// RejectSharedSeries enables the check for series with several senders. r must read all shards, without merging HA pairs.
-func (h *Handler) RejectSharedSeries(r model.Reader) { h.storedSamples.Store(&r) }
+// evidencePeriod is how far back a series is inspected, in milliseconds. It is enough for intervals of five minutes.
+const evidencePeriod = 30 * 60_000
 
 // inspectIrregular finds the shared series among those that the storage has reported for a batch.
 func (r *Request) inspectIrregular(ctx context.Context, b *model.Batch, irregular [][]byte) {
@@ -48,7 +41,7 @@ func (r *Request) inspectIrregular(ctx context.Context, b *model.Batch, irregula
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, sharedReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, checkReadTimeout)
 	defer cancel()
 	newest := timeRangeOf(b, b.Series...).MaxT
 	within := model.TimeRange{MinT: newest - evidencePeriod, MaxT: newest}
@@ -139,7 +132,7 @@ func (r *Request) rejectOtherSenders(ctx context.Context, w *stagedBatch) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, sharedReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, checkReadTimeout)
 	defer cancel()
 	cols := model.Columns{Context: ctx}
 	err := eachStored(ctx, *h.storedSamples.Load(), byKey, within, func(stored model.Series, s *sharedWrite) (err error) {

@@ -4,9 +4,17 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
+
+// checkReadTimeout limits how long a slow read can delay a write. The write then proceeds without the check.
+const checkReadTimeout = 2 * time.Second
+
+// CompareWithStored enables the checks for series with several senders and for new series. r must read all shards, without
+// merging HA pairs.
+func (h *Handler) CompareWithStored(r model.Reader) { h.storedSamples.Store(&r) }
 
 // eachStored visits the series of r whose canonical keys are in wanted, which must not be empty.
 func eachStored[T any](ctx context.Context, r model.Reader, wanted map[string]T, within model.TimeRange, visit func(model.Series, T) error) error {

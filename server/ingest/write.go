@@ -15,13 +15,18 @@ import (
 // This file is the path of a decoded batch, for every protocol. Each stage is implemented in the file or the package
 // that its comment names.
 
-// append runs all stages. The indexes in the result refer to b.
-func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
+// append stores a batch. The indexes in the result refer to b.
+func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
 	if r.copyTo != nil {
 		return r.appendCopy(b)
 	}
+	return r.runStages(&stagedBatch{Batch: b})
+}
+
+// runStages passes a batch through all stages.
+func (r *Request) runStages(w *stagedBatch) (res model.AppendResult, err error) {
 	h := r.h
-	w := &stagedBatch{Batch: b}
+	b := w.Batch
 	defer w.release()
 
 	// 1. The labels that the request sets, such as extra_label (scope.go).
@@ -67,7 +72,9 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 		return res, err
 	}
 
-	// 7. Samples that overlap with stored ones (overlap.go) or replace estimates (downsampled.go).
+	// 7. Samples that are only for new series (newseries.go), overlap with stored ones (overlap.go) or replace estimates
+	// (downsampled.go).
+	r.omitExistingSeries(ctx, w)
 	if err := r.skipOverlap(ctx, w); err != nil {
 		return res, err
 	}
@@ -120,6 +127,8 @@ type stagedBatch struct {
 	changes     []relabeler.Change // in the order of the stages
 	rejected    []model.Rejection  // by rejectSamples, which follows all changes
 	leftNothing bool
+
+	onlyNewSeries bool // see AppendToNewSeries
 }
 
 func (w *stagedBatch) apply(c relabeler.Change) {

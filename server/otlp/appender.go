@@ -30,6 +30,8 @@ type appender struct {
 	// resourceRemedy is the advice for the first two resources of the request that share a series.
 	resourceRemedy string
 
+	late lateCounters
+
 	samples   sampleSet  // of the whole request
 	unchecked checkBatch // for checkSenders
 	flushed   int        // series in earlier batches
@@ -40,7 +42,15 @@ type appender struct {
 func (a *appender) reset() {
 	a.resetBatch()
 	clear(a.described)
-	*a = appender{decoder: a.decoder, batch: a.batch, keys: a.keys, sources: a.sources, described: a.described, samples: a.samples}
+	*a = appender{
+		decoder:   a.decoder,
+		batch:     a.batch,
+		keys:      a.keys,
+		sources:   a.sources,
+		described: a.described,
+		samples:   a.samples,
+		late:      lateCounters{exports: emptied(a.late.exports)},
+	}
 }
 
 func (a *appender) resetBatch() {
@@ -53,6 +63,10 @@ func (a *appender) resetBatch() {
 // add adds a sample of a data point with its exemplars, which it sorts. The key must be from a.keys.
 func (a *appender) add(key []byte, s *sample, exemplars []model.Exemplar) {
 	source := &a.points[s.point]
+	if a.late.zeroAt != nil {
+		a.addZero(key, s)
+	}
+
 	a.fail(a.merge(key, s))
 	if len(exemplars) > 0 {
 		slices.SortFunc(exemplars, func(x, y model.Exemplar) int {
@@ -136,6 +150,8 @@ func (a *appender) warn(warning string) { a.warning = cmp.Or(a.warning, warning)
 // flush stores the batch, unless the request has failed.
 func (a *appender) flush() {
 	a.checkSenders()
+	a.storeZeros()
+
 	if a.err == nil && len(a.batch.Series) > 0 {
 		res, err := a.request.Append(&a.batch)
 		a.fail(err)

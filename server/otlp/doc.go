@@ -11,7 +11,8 @@
 //  3. The translator writes the key of each series straight from those bytes (translate.go, labels.go).
 //     As with remote write, the storage finds a known series by its key, so there is no cache to invalidate.
 //  4. The appender adds up deltas with the same series and timestamp, detects series with several senders,
-//     and stores the samples in batches (appender.go, merge.go, senders.go).
+//     adds the zero of a counter that appears late, and stores the samples in batches (appender.go, merge.go,
+//     senders.go, latecounters.go).
 //
 // The memory of all steps is reserved from the budget of the ingest.Request, and is reused by later requests.
 // A Handler is safe for concurrent use.

@@ -26,6 +26,7 @@ type Handler struct {
 	schema     *jsonMessage
 	config     atomic.Pointer[configuration]
 	workspaces budget.Pool[workspace]
+	exports    exportTable
 }
 
 // New returns a Handler that stores through in. The given resource attributes become labels of all

@@ -91,12 +91,16 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 	}
 	w.meter.spend(2 * int(min(w.decoder.expansion, 2*batchBytes))) // for one batch
 	w.appender.samples.init(&w.meter, h.seed, w.decoder.maxSamples)
+	w.appender.findLateCounters(&h.exports)
 	if w.meter.err != nil {
 		return result{}, w.meter.err
 	}
+
 	if err := cmp.Or(w.translator.translate(), r.Context().Err()); err != nil {
 		return result{}, err
 	}
+	h.exports.record(w.appender.late.exports)
+
 	res := w.result(r)
 	if w.appender.merged != "" {
 		r.ReportSharedSeries(w.appender.merged)

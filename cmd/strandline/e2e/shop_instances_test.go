@@ -158,7 +158,7 @@ func (p *otlpProcess) fail() {
 
 func (p *otlpProcess) stop() { require.NoError(p.t, p.provider.Shutdown(p.t.Context())) }
 
-// agedExporter gives all cumulative sums an earlier start, and adds oldCount to them.
+// agedExporter gives all cumulative sums an earlier start, and adds oldCount to those for Germany and for errors.
 type agedExporter struct {
 	sdkmetric.Exporter
 	start time.Time
@@ -173,8 +173,11 @@ func (e agedExporter) Export(ctx context.Context, data *metricdata.ResourceMetri
 			}
 
 			for i := range sum.DataPoints {
-				sum.DataPoints[i].Value += oldCount
-				sum.DataPoints[i].StartTime = e.start
+				p := &sum.DataPoints[i]
+				p.StartTime = e.start
+				if country, hasCountry := p.Attributes.Value("country"); !hasCountry || country.AsString() == "DE" {
+					p.Value += oldCount
+				}
 			}
 		}
 	}

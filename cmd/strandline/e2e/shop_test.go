@@ -25,6 +25,9 @@ func TestShopTotals(t *testing.T) {
 	s.sell("DE")
 	s.check("the first release")
 
+	s.sellAbroadInOldProcess()
+	s.check("a first order in an old process")
+
 	s.stopCluster()
 	s.sell("FR")
 	s.startNodes(0, 1, 2)
@@ -109,11 +112,19 @@ func (s *shop) sell(country string) {
 	for _, in := range s.old {
 		s.order(in, "DE")
 
-		// In an old process, a new series can be recognized only if it has its own start. The OpenTelemetry SDK gives it that
-		// of the instrument.
+		// The OpenTelemetry SDK gives a new series the start of its instrument; see sellAbroadInOldProcess.
 		hasStartPerSeries := !in.withoutStarts && in.job != cumulativeJob
 		if hasStartPerSeries {
 			s.order(in, country)
+		}
+	}
+}
+
+// sellAbroadInOldProcess creates series whose declared start is oldAge ago. Only the previous export shows that they are new.
+func (s *shop) sellAbroadInOldProcess() {
+	for _, in := range s.old {
+		if in.job == cumulativeJob {
+			s.order(in, "AT")
 		}
 	}
 }
