@@ -204,7 +204,7 @@ func (m *Manager) exchangeArrivals() {
 		hasGroups := len(m.mu.wanted)+len(m.mu.subscriptions) > 0
 		m.mu.Unlock()
 		if m.o.Cluster != nil && hasGroups && m.o.leads() {
-			reports, _, _ := callArrivals.OnPeers(m.ctx, m.o.Cluster, tracker.Cursors()) // Earlier releases reject the call.
+			reports, _, _ := callArrivals.OnPeers(m.ctx, m.o.Cluster, tracker.Cursors()) // The next call covers a node that fails.
 			tracker.Merge(reports)
 		}
 	}

@@ -52,7 +52,7 @@ func newHistory(t *testing.T, file string, o *query.Options) *history {
 	h.engine, err = query.New(h.data, o)
 	require.NoError(t, err)
 	m, err := New(&Options{Queryable: h.engine.Queryable(), Appender: h, Budget: h.engine.Options().Budget,
-		AuthorScope: func(auth.Author) (*scope.Scope, bool) { return h.scope, true },
+		AccessOf: auth.AccessByAuthor(func(auth.Author) (*scope.Scope, bool) { return h.scope, true }),
 		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
 			if q := h.liveQuery.Load(); q != nil {
 				return (*q)(ctx, expr, t)
@@ -61,8 +61,7 @@ func newHistory(t *testing.T, file string, o *query.Options) *history {
 		}})
 	require.NoError(t, err)
 	h.Backfills = NewBackfills(NewCatalog(m, CatalogOptions{Store: hooktest.NewStore()}), BackfillOptions{Engine: h.engine, Reader: h.data,
-		ExpiredBefore: func([]*labels.Matcher) int64 { return h.cutoff }, StoredKey: func(key []byte) []byte { return key },
-		CheckNodes: func(context.Context) error { return nil }})
+		ExpiredBefore: func([]*labels.Matcher) int64 { return h.cutoff }, StoredKey: func(key []byte) []byte { return key }})
 	h.catalog.SetConfigured(h.parse(file))
 	t.Cleanup(func() {
 		h.Close()
@@ -142,7 +141,7 @@ func (h *history) call(s *scope.Scope, method, path string, body any, status int
 	if h.caller != nil {
 		rc.SetUserValue(auth.IdentityKey{}, *h.caller)
 	}
-	require.True(h.t, h.Handle(&rc))
+	require.True(h.t, routing.Handle(&rc, h.Routes()))
 	require.Equal(h.t, status, rc.Response.StatusCode(), "%s", rc.Response.Body())
 	var res struct{ Data Backfill }
 	require.NoError(h.t, json.Unmarshal(rc.Response.Body(), &res))

@@ -164,7 +164,6 @@ func TestHandoverMessage(t *testing.T) {
 
 		require.Equal(p.t, []string{
 			"firing instance=a summary=<down> value=1.5 active=-20m0s fired=-15m0s kept=-2m0s sent=-1m0s until=3m0s",
-			"firing instance=d summary=<down> active=-45m0s fired=-40m0s sent=-2m0s until=2m0s unconfirmed=true",
 			"inactive instance=c summary=<down> value=2 active=-30m0s fired=-25m0s resolved=-4m0s sent=-1m0s until=3m0s",
 			"pending instance=b summary=<down> value=+Inf active=-3m0s evaluated=-1m0s paused=1m0s",
 		}, receive(readSample(p.t, "0.6.0", "handover.json")))

@@ -220,7 +220,7 @@ func (s *ruleState) rule() *rule {
 	r.setOutcome(o)
 
 	if r.alerts != nil {
-		alerts, complete := s.Alerts(s.Spec.timing())
+		alerts, complete := s.Alerts()
 		r.alerts.put(alerts...)
 		r.lacksStartTimes = !complete
 	}

@@ -21,6 +21,8 @@ import (
 	upstream "github.com/prometheus/prometheus/rules"
 	v1 "github.com/prometheus/prometheus/web/api/v1"
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/internal/routing"
 )
 
 // retriever shows upstream's groups to upstream's API.
@@ -95,7 +97,7 @@ func compareAPIs(t *testing.T, o *ours, theirs http.Handler) {
 		path = strings.Replace(path, "TOKEN", token, 1)
 		rc := &fasthttp.RequestCtx{}
 		rc.Request.SetRequestURI("/api/v1/" + path)
-		if !api.Handle(rc) {
+		if !routing.Handle(rc, api.Routes()) {
 			t.Fatalf("%s is not handled", path)
 		}
 		rec := httptest.NewRecorder()

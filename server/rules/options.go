@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,6 @@ import (
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -102,30 +102,21 @@ type Options struct {
 	// ExternalLabels are added to each alert that does not have them itself, and known to
 	// templates. Nil: none.
 	ExternalLabels func() labels.Labels
-	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it and AuthorScope are nil, the stored
-	// groups of teams are suspended.
+	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it is nil, the stored groups of teams are suspended.
 	AccessOf func(*auth.Owner) (*auth.Access, error)
 	// TeamDiffers reports whether most nodes of the Cluster give a team another scope than this one does, which
 	// then leaves the team's groups to them. Nil means never.
 	TeamDiffers func(team string) bool
 	// Quotas, if set, enforces the limits of teams on their stored groups.
 	Quotas *quota.Quotas
-	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials.
-	//
-	// Deprecated: Use AccessOf.
-	AuthorScope func(auth.Author) (*scope.Scope, bool)
 	// ResendDelay is how long to wait before resending a firing alert. Default 1m.
 	ResendDelay time.Duration
 	// OutageTolerance is the maximum age of the state of alerts at a restart, and the maximum duration for which firing
 	// alerts are resent while their rule cannot be evaluated. Default 1h.
 	OutageTolerance time.Duration
-	// ForGracePeriod has no effect. A restored alert waits for current samples instead of a fixed time.
-	//
-	// Deprecated: Use Outages.Grace.
-	ForGracePeriod time.Duration
-	Clock          clock.Clock           // nil: the machine's
-	Logger         *slog.Logger          // nil: discard
-	Registerer     prometheus.Registerer // nil: no metrics
+	Clock           clock.Clock           // nil: the machine's
+	Logger          *slog.Logger          // nil: discard
+	Registerer      prometheus.Registerer // nil: no metrics
 }
 
 type nobody struct{}
@@ -141,7 +132,7 @@ func (o *Options) EnsureDefaults() {
 		o.ExternalLabels = labels.EmptyLabels
 	}
 	if o.AccessOf == nil {
-		o.AccessOf = auth.AccessByAuthor(o.AuthorScope)
+		o.AccessOf = auth.AccessByAuthor(nil)
 	}
 	if o.TeamDiffers == nil {
 		o.TeamDiffers = func(string) bool { return false }
@@ -170,14 +161,8 @@ func (o *Options) EnsureDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	for _, d := range []struct {
-		v   *time.Duration
-		def time.Duration
-	}{{&o.ResendDelay, time.Minute}, {&o.OutageTolerance, time.Hour}, {&o.ForGracePeriod, 10 * time.Minute}} {
-		if *d.v == 0 {
-			*d.v = d.def
-		}
-	}
+	o.ResendDelay = cmp.Or(o.ResendDelay, time.Minute)
+	o.OutageTolerance = cmp.Or(o.OutageTolerance, time.Hour)
 }
 
 // Validate reports every fault at once, each wrapping ErrBadOptions.
@@ -191,7 +176,7 @@ func (o *Options) Validate() error {
 	check(o.Query != nil, "Query is missing")
 	check(o.Queryable != nil, "Queryable is missing")
 	check(o.Appender != nil, "Appender is missing")
-	check(o.ResendDelay > 0 && o.OutageTolerance > 0 && o.ForGracePeriod > 0, "durations must be positive")
+	check(o.ResendDelay > 0 && o.OutageTolerance > 0, "durations must be positive")
 	return errors.Join(errs...)
 }
 

@@ -67,9 +67,6 @@ func (t *Tracker) Merge(reports []Report) {
 			}
 			for _, a := range list {
 				a.remote = true
-				if a.Wait > waitFor(maxWait) { // Release 0.7.0 reports a wait for any lag.
-					a.Wait = 0
-				}
 				t.addLocked(h, a)
 			}
 		}

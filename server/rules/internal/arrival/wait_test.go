@@ -1,15 +1,12 @@
 package arrival
 
 import (
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/stretchr/testify/require"
-
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -134,28 +131,4 @@ func TestSteadyLagIsCovered(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestReportOfEarlierRelease(t *testing.T) {
-	c := newClock()
-	tracker := New("", c)
-	tracker.Watch([]Group{groupOf(1, nil), groupOf(2, nil), groupOf(3, nil)})
-
-	// The input of the groups is 20 seconds late, 5 minutes late, and a result that is 5 minutes late.
-	const report = `{"process": "old", "sequence": 3,
-		"groups": {
-			"1": [{"at": 1700000000000, "first": 1699999980000, "last": 1700000040000, "wait": 26000}],
-			"2": [{"at": 1700000000000, "first": 1699999700000, "last": 1699999760000, "wait": 376000}]},
-		"links": [{"reader": 3, "writer": 2, "at": 1700000000000, "delay": 301000}]}`
-	var r Report
-	require.NoError(t, json.Unmarshal([]byte(report), &r))
-	tracker.Merge([]Report{r})
-
-	require.Equal(t, 26*time.Second, tracker.Wait(1))
-	require.Zero(t, tracker.Wait(2))
-	require.Zero(t, tracker.Wait(3))
-
-	late, _ := tracker.Since(2, 0)
-	require.Len(t, late, 1)
-	require.EqualValues(t, 1699999700000, late[0].First, "the results are still repaired")
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Options configure a Service. All fields except LatestCutoff, RemovedByRulesBefore and CheckNodes are required.
+// Options configure a Service. All fields except LatestCutoff and RemovedByRulesBefore are required.
 type Options struct {
 	Engine *query.Engine
 	Reader model.Reader // for the results that are already stored
@@ -31,8 +31,6 @@ type Options struct {
 	RemovedByRulesBefore func(selector []*labels.Matcher) int64
 	// StoredKey returns the key under which the Appender stores a series, which differs if it drops labels.
 	StoredKey func(key []byte) []byte
-	// CheckNodes, if set, returns an error if a node runs a release that does not report which slots it has evaluated.
-	CheckNodes func(context.Context) error
 }
 
 // Service runs the backfills of this node, and reports those of all nodes. The request that its methods receive is the
@@ -102,11 +100,7 @@ func (s *Service) Start(rc *fasthttp.RequestCtx) (*Status, error) {
 	if err := withTimeout(s.host.SyncStore); err != nil { // the rules may have been saved on another node
 		return nil, err
 	}
-	if s.CheckNodes != nil {
-		if err := withTimeout(s.CheckNodes); err != nil {
-			return nil, &query.Error{Kind: query.Unavailable, Err: fmt.Errorf("cannot start the backfill until all nodes are upgraded: %w", err)}
-		}
-	}
+
 	s.starts.Lock()
 	defer s.starts.Unlock()
 	if s.ctx.Err() != nil {

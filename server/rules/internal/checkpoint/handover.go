@@ -4,18 +4,14 @@ import (
 	"math"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
-
 	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
 )
 
-// Handover has the alerts of one rule in the message to the next owner of its group. Nodes of version 0.7.0 exchange it too.
+// Handover has the alerts of one rule in the message to the next owner of its group.
 type Handover struct {
-	// RestoreStep is 1 or 2 while start times must still be read from ALERTS_FOR_STATE.
+	// RestoreStep is 1 while start times must still be read from ALERTS_FOR_STATE.
 	RestoreStep int
 	Active      []handoverAlert
-	// Prior has the firing alerts that a node of version 0.7.0 has restored, but not evaluated yet.
-	Prior []handoverAlert `json:",omitempty"`
 }
 
 type handoverAlert struct {
@@ -47,24 +43,12 @@ func NewHandover(alerts []alertstate.Entry, complete bool) (h Handover) {
 	return h
 }
 
-// Alerts is the inverse of NewHandover. Of two alerts with the same labels, the later one applies.
-func (h *Handover) Alerts(rule alertstate.Rule) (alerts []alertstate.Entry, complete bool) {
-	active := map[string]bool{}
+// Alerts is the inverse of NewHandover.
+func (h *Handover) Alerts() (alerts []alertstate.Entry, complete bool) {
 	for _, a := range h.Active {
 		alerts = append(alerts, a.entry())
-		active[keyOf(a.Labels)] = true
 	}
-
-	for _, a := range h.Prior {
-		if a.State != alertstate.Firing && active[keyOf(a.Labels)] {
-			continue
-		}
-		e := a.entry()
-		e.ActiveAt = e.FiredAt.Add(-rule.For)
-		e.Unconfirmed = true
-		alerts = append(alerts, e)
-	}
-	return alerts, h.RestoreStep != 1 && h.RestoreStep != 2
+	return alerts, h.RestoreStep == 0
 }
 
 func (a *handoverAlert) entry() alertstate.Entry {
@@ -72,5 +56,3 @@ func (a *handoverAlert) entry() alertstate.Entry {
 	e.Value = math.Float64frombits(a.Value)
 	return e
 }
-
-func keyOf(ls labels.Labels) string { return string(ls.Bytes(nil)) }
