@@ -86,6 +86,9 @@ func (g *group) runRule(ctx context.Context, r *rule, it *iteration) (o outcome)
 	if err == nil {
 		o.warnings = slices.Concat(o.warnings, r.sharedResults(it.access), g.repairWarnings(r))
 	}
+	if err == nil && r.awaitsInput {
+		o.warnings = append(o.warnings, resumptionNote)
+	}
 	if !r.queriedAt.Equal(it.ts) {
 		r.queriedAt = time.Time{}
 	} else if r.alerts.waits && g.local == nil && !partial {
@@ -140,9 +143,13 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, it *iteration, partia
 	}
 
 	var check *evidence.Check
+	var awaited *evidence.Awaited
 	if r.alerts != nil {
 		check = g.beginCheck(ctx, r, it.ts, partial)
+	} else {
+		awaited = g.awaitedInput(ctx, r, it.ts)
 	}
+	r.awaitsInput = awaited != nil
 
 	v := &output.Results{}
 	t := it.ts.Add(-g.spec.Offset)
@@ -174,6 +181,9 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, it *iteration, partia
 		return 0, nil, err
 	}
 
+	if awaited != nil {
+		r.wrote.Omit(v, awaited.Affects)
+	}
 	if webhookErr == nil {
 		webhookErr = g.notifyWebhook(ctx, r, check)
 	}

@@ -2,11 +2,13 @@ package rules
 
 import (
 	"strings"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/server/rules/internal/monotone"
+	"github.com/strandline-db/strandline/server/rules/internal/targets"
 )
 
 // Partial gives access to the available shards while others have no quorum. Alerts that missing series cannot make
@@ -18,6 +20,13 @@ type Partial struct {
 	Query QueryFunc
 	// Appender rejects the series of the unavailable shards without waiting.
 	Appender Appender
+}
+
+// IsComplete reports whether a series has all its samples up to a time, which Partial.Query requires. times has its latest
+// timestamps in ascending order. All times are in milliseconds.
+func IsComplete(times []int64, end int64) bool {
+	timeline := targets.TimelineOf(times)
+	return timeline.IsCompleteAt(time.UnixMilli(end))
 }
 
 // partialAnnotation is added to the alerts of a partial evaluation. Its value, partialNote, is also a warning of the rule.

@@ -9,7 +9,6 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
-	"github.com/strandline-db/strandline/server/rules/internal/repair"
 	"github.com/strandline-db/strandline/server/rules/internal/repairer"
 	"github.com/strandline-db/strandline/server/rules/internal/schedule"
 )
@@ -18,7 +17,6 @@ import (
 func (m *Manager) repairResults(ctx context.Context, service *backfill.Service) {
 	repairer.Work(ctx, repairer.Options{
 		Groups:    m.recordingGroups,
-		Outages:   m.o.longOutages,
 		State:     m.o.repairState,
 		Arrivals:  m.o.Arrivals.tracker,
 		Evaluator: service,
@@ -81,14 +79,4 @@ func (r repairedRules) Prepare(ctx context.Context) (context.Context, *backfill.
 		Client:   r.spec.party().Client(),
 		Appender: r.o.Arrivals.observing(r.o.Appender, source),
 	}
-}
-
-// longOutages returns the outages that have ended, and after which a repair may have to withdraw results.
-func (o *Options) longOutages() (list []repair.Span) {
-	for _, p := range o.Outages.history() {
-		if !p.Ongoing() && p.End.Sub(p.Start) >= backfill.MinOutage {
-			list = append(list, repair.Span{From: p.Start.UnixMilli(), To: p.End.UnixMilli()})
-		}
-	}
-	return list
 }

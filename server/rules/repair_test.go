@@ -179,7 +179,7 @@ func TestWhatIsRepaired(t *testing.T) {
 		"an import": {window: time.Hour, unchanged: 120, deliver: func(p *process) {
 			p.receive(model.WithHistory(p.t.Context()), "b", 0, backlog)
 		}},
-		"an edit": {window: time.Hour, deliver: receive, unchanged: 60, command: "00:10:08Z`", halfway: func(p *process) {
+		"an edit": {window: time.Hour, deliver: receive, halfway: func(p *process) {
 			p.set(strings.Replace(recording, "count", "sum", 1))
 		}},
 		"an edit of another rule": {window: time.Hour, deliver: receive, halfway: func(p *process) {

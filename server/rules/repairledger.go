@@ -69,7 +69,8 @@ func (g *GroupSpec) definitions(access *auth.Access) (list []repair.Definition) 
 
 		digest := fmt.Appendf(nil, "%s %q %q %q %s", group, r.Name, r.Query, r.withOwnResults, r.Labels)
 		metric := fmt.Appendf(nil, "%q %q %q", g.party(), r.Name, r.Labels.Get("slo")) // All SLOs record the same metrics.
-		list = append(list, repair.Definition{Digest: xxhash.Sum64(digest), Metric: xxhash.Sum64(metric)})
+		layout := fmt.Appendf(nil, "%s %s %s", metric, group, r.Labels)
+		list = append(list, repair.Definition{Digest: xxhash.Sum64(digest), Metric: xxhash.Sum64(metric), Layout: xxhash.Sum64(layout)})
 	}
 	return list
 }
@@ -93,7 +94,9 @@ func (g *group) endIteration() {
 	if l == nil {
 		return
 	}
-	failed := l.access.Load() != nil && slices.ContainsFunc(g.rules, func(r *rule) bool { return r.alerts == nil && isOutage(r.outcome().err) })
+
+	lacksResults := func(r *rule) bool { return r.alerts == nil && (r.awaitsInput || isOutage(r.outcome().err)) }
+	failed := l.access.Load() != nil && slices.ContainsFunc(g.rules, lacksResults)
 	l.End(failed, g.o.Clock.Now().UnixMilli())
 }
 

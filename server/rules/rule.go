@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/outbox"
+	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 	"github.com/strandline-db/strandline/shard/model"
@@ -35,7 +36,10 @@ type rule struct {
 	reserve  model.Reserve     // for the series that it creates beyond the series limits
 	wasQuick bool              // the last evaluation; see ruleSlots
 
+	// These are for a recording rule.
 	recordingIndex int // among the recording rules of its group
+	resumption     evidence.Resumption
+	awaitsInput    bool // the last evaluation has lacked input because of an outage
 
 	// These are for an alerting rule.
 	alerts    *Alerts        // nil for a recording rule

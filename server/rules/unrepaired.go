@@ -32,7 +32,7 @@ func (b *Backfills) Notifications() []api.Notification {
 	}
 	listed := commands[:min(len(commands), maxListedCommands)]
 	text := "Some recorded results can be wrong or missing, because they could not be repaired after late samples or missed evaluations. " +
-		"That happens if they are older than rule-repair-window, or if their rule was changed or its input deleted in the meantime. " +
+		"That happens if they are older than rule-repair-window, if their input was deleted, or if an edit has changed their labels or timestamps. " +
 		"To recompute them, run " + strings.Join(listed, ", then ") + "."
 	if more := len(commands) - len(listed); more > 0 {
 		text += fmt.Sprintf(" The commands for %d more groups appear here afterwards.", more)
@@ -43,7 +43,7 @@ func (b *Backfills) Notifications() []api.Notification {
 // unrepairedGroup is a group that has, or reads, results that could not be repaired.
 type unrepairedGroup struct {
 	spec *GroupSpec
-	repairer.Report
+	repair.Unrepaired
 }
 
 // unrepairedGroups returns each such group after the ones that it reads.
@@ -69,8 +69,8 @@ func (m *Manager) unrepairedGroups() []*unrepairedGroup {
 }
 
 type unrepairedWalk struct {
-	stored    map[uint64]repairer.Report // by GroupSpec.id
-	recorders map[string][]*GroupSpec    // by rule name
+	stored    map[uint64]repair.Unrepaired // by GroupSpec.id
+	recorders map[string][]*GroupSpec      // by rule name
 	visited   map[*GroupSpec]*unrepairedGroup
 	list      []*unrepairedGroup
 }
@@ -79,7 +79,7 @@ func (w *unrepairedWalk) visit(g *GroupSpec) *unrepairedGroup {
 	if known := w.visited[g]; known != nil {
 		return known
 	}
-	found := &unrepairedGroup{spec: g, Report: w.stored[g.id()]}
+	found := &unrepairedGroup{spec: g, Unrepaired: w.stored[g.id()]}
 	w.visited[g] = found
 	for _, r := range g.Rules {
 		if r.Alerting {

@@ -13,6 +13,7 @@
 //   - That judge must reject the same history if an alert is removed or interrupted (mutation_test.go).
 //   - Each lasting fault must raise its built-in alert in time, and nothing else may raise one (pages_test.go).
 //   - Every server must have the acknowledged samples, the scrapes and the repaired rule results (samples_test.go).
+//   - No rule may record an outage of the servers as a zero, or wait for its input for too long (resumption_test.go).
 //
 // A failure that the seeds only find by chance gets a short scenario with the same deployment (discovery_test.go,
 // scenarios_test.go).

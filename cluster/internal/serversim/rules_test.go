@@ -40,6 +40,7 @@ func userRules() string {
   - {alert: TargetsMissing, expr: 'count(up{job="services"}) < %d', for: 30s}
   - {alert: Deployed, expr: 'count(count by (group) (up{job="services"})) > 0'}
   - {record: "services:available", expr: 'max(up{job="services"}) or vector(0)'}
+  - {record: "services:active", expr: 'count(rate(requests_total{job="services"}[2m])) or vector(0)'}
 - name: queues
   rules:
   - {record: "messages:sum", expr: 'sum(messages_total)'}

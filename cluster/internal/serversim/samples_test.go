@@ -26,7 +26,7 @@ func (d *deployment) readSamples(start, end time.Time) map[string]storedSamples 
 	stores := map[string]storedSamples{}
 	for _, s := range d.servers() {
 		stores[s.name] = storedSamples{}
-		for _, name := range []string{"up", "requests_total", "messages_total", "messages:sum", "services:available"} {
+		for _, name := range []string{"up", "requests_total", "messages_total", "messages:sum", "services:available", "services:active"} {
 			params := url.Values{
 				"query": {fmt.Sprintf(`%s{job!="strandline", cluster=""}[%v]`, name, model.Duration(end.Sub(start)))},
 				"time":  {strconv.FormatInt(end.Add(-settleTime).Unix(), 10)},
@@ -55,6 +55,7 @@ func checkSamples(t *testing.T, h *history) {
 		{"messages_total", queueCount, checkSent},
 		{"messages:sum", 1, checkRecorded},
 		{"services:available", 1, checkAvailable},
+		{"services:active", 1, checkResumption},
 		{"requests_total", targetCount, checkCounter},
 		{"up", targetCount, checkScrapes},
 	} {

@@ -2,12 +2,12 @@ package degraded
 
 import (
 	"context"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -19,7 +19,7 @@ const (
 	// minHistory is the minimum time range from which the interval of a series is derived.
 	minHistory = 15 * time.Minute
 	// recentSamples is the number of samples from which it is derived.
-	recentSamples = 5
+	recentSamples = 8
 )
 
 // Reader omits the series that may lack a sample in the selected range, because such a series would look like a
@@ -91,7 +91,7 @@ func completeSeries(ctx context.Context, all []model.Series, end int64, isUnavai
 		if err := s.Read(&samples); err != nil {
 			return nil, err
 		}
-		if isComplete(recentTimes(&samples), end) {
+		if rules.IsComplete(recentTimes(&samples), end) {
 			complete = append(complete, s.Labels())
 		}
 	}
@@ -106,21 +106,4 @@ func recentTimes(samples *model.Columns) []int64 {
 	}
 	slices.Sort(times)
 	return times[max(0, len(times)-recentSamples):]
-}
-
-// isComplete reports whether a series has a sample at or after the time end, or is not due for one until after that time.
-// It assumes the shortest recent interval, because the others can include failed scrapes.
-func isComplete(times []int64, end int64) bool {
-	if len(times) == 0 {
-		return false
-	}
-	age := end - times[len(times)-1]
-	if len(times) == 1 {
-		return age <= 0
-	}
-	interval := int64(math.MaxInt64)
-	for i := 1; i < len(times); i++ {
-		interval = min(interval, times[i]-times[i-1])
-	}
-	return age < interval
 }

@@ -48,7 +48,6 @@ type batch struct {
 	recompute   *recomputation // nil if stored results are kept
 	repair      *repairState   // nil unless the recomputation is a repair
 	failedSteps map[ruleStep]bool
-	unseen      map[deliveryKey][]unseenInput
 
 	rule                  *plannedRule // that is being evaluated
 	step                  int          // that is being evaluated
@@ -91,7 +90,6 @@ func (b *batch) run(ctx context.Context) error {
 	read.AllowRestart(nil) // it then releases its memory to queries
 	b.series = map[string]*batchSeries{}
 	b.failedSteps = map[ruleStep]bool{}
-	b.unseen = map[deliveryKey][]unseenInput{}
 	b.memory.Read = read
 	err := b.findStored(ctx)
 	evaluated := make([]Recorder, len(b.group.rules))

@@ -2,6 +2,7 @@ package backfill
 
 import (
 	"context"
+	"math/big"
 	"slices"
 	"time"
 
@@ -10,10 +11,10 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/inputs"
+	"github.com/strandline-db/strandline/server/rules/internal/targets"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -22,7 +23,7 @@ import (
 // targets. A repair therefore adds a result to a missed slot only if the stored samples show that its input was delivered:
 //
 //   - Some input series is current at that time.
-//   - No series that can affect the result has a hole there.
+//   - No series that can affect the result is interrupted there.
 //
 // The series "up" records each scrape. While a target has it, its other series are current even if they have no samples.
 
@@ -40,16 +41,11 @@ func (p *Period) extend(slot time.Time) {
 
 func (p Period) contains(slot time.Time) bool { return !slot.Before(p.From) && !slot.After(p.To) }
 
-func (p Period) milliseconds() interval {
-	return interval{from: p.From.UnixMilli(), to: p.To.UnixMilli()}
-}
-
 // ruleInput is a selector of a rule.
 type ruleInput struct {
-	matchers        []*labels.Matcher
-	offset, window  int64 // milliseconds; window is 0 for an instant selector
-	binding         inputs.Binding
-	needsTwoSamples bool
+	matchers       []*labels.Matcher
+	offset, window time.Duration // window is 0 for an instant selector
+	binding        inputs.Binding
 }
 
 // inputsOf returns the selectors of a preprocessed expression, except for those that read a fixed time.
@@ -62,32 +58,38 @@ func (r *plannedRule) inputsOf(expr parser.Expr) (list []ruleInput) {
 			continue
 		}
 
-		list = append(list, ruleInput{
-			matchers:        s.Matchers,
-			offset:          s.Offset.Milliseconds(),
-			window:          s.Window.Milliseconds(),
-			binding:         s.Binding.Without(added...),
-			needsTwoSamples: s.Window > 0 && s.NeedsTwoSamples,
-		})
+		list = append(list, ruleInput{matchers: s.Matchers, offset: s.Offset, window: s.Window, binding: s.Binding.Without(added...)})
 	}
 	return list
 }
 
-// delivery describes the input of a rule around some missed slots.
+// delivery describes the input of a rule at some consecutive missed slots. Its sets have one bit per slot.
 type delivery struct {
-	inputs []inputDelivery
+	first  time.Time // the slot of bit 0
+	slots  int
+	inputs []*inputDelivery
 	// settled is when a series that has not continued after those slots counts as ended. No scrape interval is longer.
 	settled time.Time
 }
 
-// inputDelivery has the union of the cadences of a selector's series.
+// inputDelivery has the slots at which some series of a selector has each presence.
 type inputDelivery struct {
 	ruleInput
-	current        intervals
-	holes, overdue map[uint64]intervals // by inputs.Binding.Key
+	current              big.Int
+	interrupted, overdue slotsByKey
 }
 
-// deliveryKey identifies the input of a rule around an element of repairState.downtimes or repairState.resumptions.
+// slotsByKey has a set of slots for each inputs.Binding.Key.
+type slotsByKey map[uint64]*big.Int
+
+func (sets slotsByKey) add(key uint64, slot int) {
+	if sets[key] == nil {
+		sets[key] = new(big.Int)
+	}
+	sets[key].SetBit(sets[key], slot, 1)
+}
+
+// deliveryKey identifies the input of a rule around an element of repairState.downtimes.
 type deliveryKey struct {
 	rule     *plannedRule
 	downtime int
@@ -113,8 +115,7 @@ func indexOf(periods []Period, slot time.Time) int {
 // lacksInput reports whether a sample of s.rule would fill a missed slot for which its input was not delivered.
 func (b *batch) lacksInput(ctx context.Context, key string, s *batchSeries, sample promql.Sample) (bool, error) {
 	step := b.stepAt(sample.T)
-	t := b.timeOf(step)
-	slot := t.Add(b.group.spec.Offset)
+	slot := b.timeOf(step).Add(b.group.spec.Offset)
 	isStored := s.previous != nil && s.previous[step].hasResult
 	if isStored || len(s.rule.timedInputs) == 0 || indexOf(b.repair.Missed, slot) < 0 {
 		return false, nil
@@ -127,11 +128,11 @@ func (b *batch) lacksInput(ctx context.Context, key string, s *batchSeries, samp
 
 	var current, interrupted, overdue bool
 	result := model.LabelsOf(key)
+	index := int(slot.Sub(d.first) / b.group.spec.Interval)
 	for _, in := range d.inputs {
-		at := t.UnixMilli() - in.offset
-		current = current || in.current.contains(at)
-		interrupted = interrupted || in.affects(in.holes, result, at)
-		overdue = overdue || in.affects(in.overdue, result, at)
+		current = current || in.current.Bit(index) == 1
+		interrupted = interrupted || in.affects(in.interrupted, result, index)
+		overdue = overdue || in.affects(in.overdue, result, index)
 	}
 
 	// A stale marker needs no current series, because the last one can have ended.
@@ -146,12 +147,15 @@ func (b *batch) lacksInput(ctx context.Context, key string, s *batchSeries, samp
 	return false, nil
 }
 
-// affects reports whether the series that can affect a result have a time in their intervals.
-func (in *ruleInput) affects(byKey map[uint64]intervals, result labels.Labels, t int64) bool {
-	if len(byKey) == 0 {
+// affects reports whether the series that can affect a result have a slot in their sets.
+func (in *ruleInput) affects(sets slotsByKey, result labels.Labels, slot int) bool {
+	if len(sets) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(inputs.Variants(result), func(ls labels.Labels) bool { return byKey[in.binding.Key(ls)].contains(t) })
+	return slices.ContainsFunc(inputs.Variants(result), func(ls labels.Labels) bool {
+		set := sets[in.binding.Key(ls)]
+		return set != nil && set.Bit(slot) == 1
+	})
 }
 
 // deliveryOf reads the input of a rule around one downtime, once per repair.
@@ -161,14 +165,15 @@ func (b *batch) deliveryOf(ctx context.Context, r *plannedRule, downtime int) (*
 		return known, nil
 	}
 
-	slots := b.repair.downtimes[downtime]
+	missed := b.repair.downtimes[downtime]
 	lookback := b.Engine.Options().LookbackDelta
-	offset := b.group.spec.Offset
-	times := interval{from: slots.From.Add(-offset - lookback).UnixMilli(), to: slots.To.Add(lookback - offset).UnixMilli()}
+	d := &delivery{settled: missed.To.Add(lookback)}
+	d.first = b.group.spec.Live.Slot(slices.MaxFunc([]time.Time{missed.From, b.repair.From}, time.Time.Compare))
+	d.slots = int(min(missed.To.Sub(d.first), b.repair.To.Sub(d.first))/b.group.spec.Interval) + 1
 
-	d := &delivery{settled: slots.To.Add(lookback)}
 	for _, in := range r.timedInputs {
-		found, err := b.readDelivery(ctx, in, interval{from: times.from - in.offset, to: times.to - in.offset})
+		offset := b.group.spec.Offset + in.offset
+		found, err := b.readDelivery(ctx, d, in, Period{From: missed.From.Add(-offset - lookback), To: missed.To.Add(lookback - offset)})
 		if exceedsLimit(err) { // One rule must not prevent the repair of the others.
 			b.warn("delivery", "the missed evaluations of "+r.spec.Name+" stay gaps, because its input is too large to check: "+err.Error())
 			d.inputs = nil
@@ -184,79 +189,85 @@ func (b *batch) deliveryOf(ctx context.Context, r *plannedRule, downtime int) (*
 	return d, nil
 }
 
-func (b *batch) readDelivery(ctx context.Context, in ruleInput, times interval) (inputDelivery, error) {
-	d := inputDelivery{ruleInput: in, holes: map[uint64]intervals{}, overdue: map[uint64]intervals{}}
-	targets, err := b.readTargets(ctx, times)
+// readDelivery returns the presence of a selector's series at the slots of d. It derives that from their samples at some times.
+func (b *batch) readDelivery(ctx context.Context, d *delivery, in ruleInput, times Period) (*inputDelivery, error) {
+	index, err := b.readTargets(ctx, times)
 	if err != nil {
-		return d, err
+		return nil, err
 	}
 
-	err = b.eachCadence(ctx, in.matchers, times, in.window, func(ls labels.Labels, c cadence) {
-		if len(c.ended)+len(c.holes)+len(c.overdue) > 0 {
-			if up, known := targets.of(ls); known {
-				c = c.within(up)
+	found := &inputDelivery{ruleInput: in, interrupted: slotsByKey{}, overdue: slotsByKey{}}
+	first := d.first.Add(-b.group.spec.Offset - in.offset)
+	err = b.eachTimeline(ctx, in.matchers, times, func(ls labels.Labels, series *targets.Timeline) {
+		up := index.of(ls)
+		key := in.binding.Key(ls)
+		for slot := range d.slots {
+			switch presenceOf(series, up, first.Add(time.Duration(slot)*b.group.spec.Interval), in.window) {
+			case targets.Current:
+				found.current.SetBit(&found.current, slot, 1)
+			case targets.Interrupted:
+				found.interrupted.add(key, slot)
+			case targets.Overdue:
+				found.overdue.add(key, slot)
 			}
 		}
-
-		d.current.addAll(c.current)
-		if len(c.holes)+len(c.overdue) > 0 {
-			key := in.binding.Key(ls)
-			addTo(d.holes, key, c.holes)
-			addTo(d.overdue, key, c.overdue)
-		}
 	})
-	return d, err
+	return found, err
 }
 
-func addTo(sets map[uint64]intervals, key uint64, added intervals) {
-	set := sets[key]
-	set.addAll(added)
-	sets[key] = set
+// presenceOf returns the presence of a series. If the series up of its target is not nil, only lost scrapes count as missing.
+func presenceOf(series, up *targets.Timeline, at time.Time, window time.Duration) targets.Presence {
+	own := series.PresenceAt(at, window)
+	if up == nil || own == targets.Current || own == targets.NotStarted {
+		return own
+	}
+
+	const shortestWindow = time.Millisecond // It bridges no missing scrape.
+	scrapes := up.PresenceAt(at, shortestWindow)
+	if scrapes == targets.Overdue || own == targets.Ended && scrapes != targets.Current {
+		return own
+	}
+	return scrapes
 }
 
-// target has the labels of a series "up" without its name, and its cadence.
+// target has the labels of a series "up" without its name, and its timeline.
 type target struct {
 	labels labels.Labels
-	up     cadence
+	up     *targets.Timeline
 }
 
-// targetIndex lists targets by their job and instance, which several senders can share.
-type targetIndex map[[2]string][]target
+// targetIndex lists targets by their address, which several senders can share.
+type targetIndex map[targets.Address][]target
 
-func jobAndInstance(ls labels.Labels) [2]string {
-	return [2]string{ls.Get(commonmodel.JobLabel), ls.Get(commonmodel.InstanceLabel)}
-}
-
-// of returns the cadence of the target that a series belongs to.
-func (x targetIndex) of(series labels.Labels) (_ cadence, known bool) {
-	for _, t := range x[jobAndInstance(series)] {
+// of returns the timeline of the target that a series belongs to, or nil.
+func (x targetIndex) of(series labels.Labels) *targets.Timeline {
+	for _, t := range x[targets.AddressOf(series)] {
 		if hasAll(series, t.labels) {
-			return t.up, true
+			return t.up
 		}
 	}
-	return cadence{}, false
+	return nil
 }
 
 // targetsKey identifies a targetIndex by the scope and the times for which it was read.
 type targetsKey struct {
-	scope string
-	times interval
+	scope    string
+	from, to int64
 }
 
 // readTargets returns the targets in the scope of ctx. It reads them once per repair.
-func (b *batch) readTargets(ctx context.Context, times interval) (targetIndex, error) {
-	key := targetsKey{scope: scope.Of(ctx).String(), times: times}
+func (b *batch) readTargets(ctx context.Context, times Period) (targetIndex, error) {
+	key := targetsKey{scope: scope.Of(ctx).String(), from: times.From.UnixMilli(), to: times.To.UnixMilli()}
 	if known := b.repair.targets[key]; known != nil {
 		return known, nil
 	}
 
-	const shortestWindow = 1 // Every missing scrape is a hole.
 	up := []*labels.Matcher{{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "up"}}
 	index := targetIndex{}
-	err := b.eachCadence(ctx, up, times, shortestWindow, func(ls labels.Labels, c cadence) {
-		t := target{labels: ls.MatchLabels(false, commonmodel.MetricNameLabel).Copy(), up: c}
-		id := jobAndInstance(t.labels)
-		index[id] = append(index[id], t)
+	err := b.eachTimeline(ctx, up, times, func(ls labels.Labels, timeline *targets.Timeline) {
+		t := target{labels: ls.MatchLabels(false, commonmodel.MetricNameLabel).Copy(), up: timeline}
+		address := targets.AddressOf(t.labels)
+		index[address] = append(index[address], t)
 	})
 	if err != nil {
 		return nil, err
@@ -266,38 +277,19 @@ func (b *batch) readTargets(ctx context.Context, times interval) (targetIndex, e
 	return index, nil
 }
 
-// eachCadence is eachSeries for the cadences that a selector with a window sees.
-func (b *batch) eachCadence(ctx context.Context, matchers []*labels.Matcher, times interval, window int64, fn func(labels.Labels, cadence)) error {
-	return b.eachSeries(ctx, matchers, times, func(ls labels.Labels, samples []promql.FPoint) {
-		fn(ls, cadenceOf(samples, window, b.group.spec.Interval.Milliseconds()))
-	})
-}
-
-// eachSeries calls fn for each series that a query with the scope of ctx would select. fn must not keep the samples.
-func (b *batch) eachSeries(ctx context.Context, matchers []*labels.Matcher, times interval, fn func(labels.Labels, []promql.FPoint)) error {
-	var samples []promql.FPoint
-	var it chunkenc.Iterator
-	return b.Engine.Queryable().Each(ctx, times.from, times.to, matchers, func(s storage.Series) error {
-		samples = samples[:0]
-		it = s.Iterator(it)
-		for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
-			sample := promql.FPoint{T: it.AtT()}
-			if kind == chunkenc.ValFloat {
-				_, sample.F = it.At()
-			} else {
-				_, h := it.AtFloatHistogram(nil)
-				sample.F = h.Sum // It can be a stale marker.
-			}
-			samples = append(samples, sample)
+// eachTimeline calls fn for each series that a query with the scope of ctx would select.
+func (b *batch) eachTimeline(ctx context.Context, matchers []*labels.Matcher, times Period, fn func(labels.Labels, *targets.Timeline)) error {
+	var reader targets.TimelineReader
+	return b.Engine.Queryable().Each(ctx, times.From.UnixMilli(), times.To.UnixMilli(), matchers, func(s storage.Series) error {
+		timeline, err := reader.Read(s)
+		if err == nil {
+			fn(s.Labels(), &timeline)
 		}
-
-		fn(s.Labels(), samples)
-		return it.Err()
+		return err
 	})
 }
 
-// keepGaps discards the buffered samples of a series that lack their input because of an outage. The repair then withdraws
-// those that are stored.
+// keepGaps discards the buffered samples of a series that lack their input because of an outage.
 func (b *batch) keepGaps(ctx context.Context, key string, s *batchSeries) (err error) {
 	s.retain(func(sample promql.Sample) bool {
 		if err != nil {
@@ -306,9 +298,6 @@ func (b *batch) keepGaps(ctx context.Context, key string, s *batchSeries) (err e
 
 		var lacking bool
 		lacking, err = b.lacksInput(ctx, key, s, sample)
-		if err == nil && !lacking {
-			lacking, err = b.precedesResumption(ctx, key, s.rule, sample)
-		}
 		if lacking {
 			s.returned[b.stepAt(sample.T)] = false
 		}

@@ -14,7 +14,7 @@
 // that it cannot reproduce (obstacles.go), and reports them (skipped.go). Neither ever deletes a sample.
 //
 // A repair is a recomputation that package repairer starts after late samples or missed evaluations (repair.go). It fills
-// a missed slot only where the input was delivered (delivery.go, cadence.go).
+// a missed slot only where the input was delivered (delivery.go).
 //
 // A backfill runs on the node that received the request. Each batch is charged to the budget of reads. A Service is safe
 // for concurrent use, and Close waits for its goroutines. server/rules/DESIGN.md has the invariants. The tests that

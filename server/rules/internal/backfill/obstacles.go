@@ -24,6 +24,7 @@ const (
 	inputFormerlyExpired
 	orderDependent
 	notReturned
+	earlierDefinition // like notReturned, for the results of a repaired rule before its last edit
 	otherTimestamps
 	resultDownsampled
 	resultDropped
@@ -51,7 +52,7 @@ func (o obstacle) String() string {
 		return "a former retention rule may have removed samples that the rule reads; if you have imported them again, ignore deletions"
 	case orderDependent:
 		return "the rule reads its own output or that of a later rule"
-	case notReturned:
+	case notReturned, earlierDefinition:
 		return "the current rule does not return them; if its labels or grouping have changed, sums count both the old and the new series until you delete the old ones"
 	case otherTimestamps:
 		return "the series has results at other timestamps, as after an import or after a change of the group's name or interval"

@@ -104,7 +104,7 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 		}
 		s.relabeled = s.relabeled || b.StoredKey([]byte(key)) == nil
 		s.rule = r
-		if b.repair != nil && len(b.repair.Missed)+len(b.repair.resumptions) > 0 {
+		if b.repair != nil && len(b.repair.Missed) > 0 {
 			if err := b.keepGaps(ctx, key, s); err != nil {
 				return err
 			}
@@ -239,20 +239,28 @@ func (b *batch) countKept() {
 		if s.rule == nil { // It belongs to another rule with the same name.
 			continue
 		}
-		if b.repair != nil && !b.repair.isOwn(key) { // Another group can record the same metric.
-			continue
-		}
+		isOwn := b.repair == nil || b.repair.isOwn(key) // Another group can record the same metric.
 		for step, old := range s.previous {
 			t := b.timeOf(step)
 			if !old.hasResult || old.current || t.Before(s.rule.from) {
 				continue
 			}
+
+			// Only some of the series of an earlier definition are known.
+			isRevised := b.isRevised(s.rule, step) && (old.isFloat || old.isHistogram)
+			if !isOwn && !isRevised {
+				continue
+			}
+
 			why := b.obstacleAt(s, step)
-			if why.reason == noObstacle {
+			switch {
+			case why.reason != noObstacle:
+			case b.repair != nil && b.failedSteps[ruleStep{s.rule, step}]:
+				why.reason = evaluationFailed
+			case isRevised:
+				why.reason = earlierDefinition
+			default:
 				why.reason = notReturned
-				if b.repair != nil && b.failedSteps[ruleStep{s.rule, step}] {
-					why.reason = evaluationFailed
-				}
 			}
 			b.recompute.skipped.add(skipped{obstacle: why, kept: 1, key: key, first: t.UnixMilli(), last: t.UnixMilli()})
 		}

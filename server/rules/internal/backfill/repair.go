@@ -13,8 +13,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// A repair is a recomputation of recent results with the definition that has computed them. Live evaluation has seen no
-// more than the samples that are stored now, so it has fewer obstacles, and can also withdraw a result.
+// A repair is a recomputation of recent results, usually with the definition that has computed them. Live evaluation has seen
+// no more than the samples that are stored now, so it has fewer obstacles, and can also withdraw a result.
 
 const (
 	// maxExactRange is the longest range whose start must not have expired. A longer one, such as that of an SLO, can exceed the
@@ -31,16 +31,17 @@ type Repair struct {
 	From, To time.Time
 	Rules    []RepairedRule // one per rule of Group
 	Missed   []Period       // sorted; the slots that live evaluation may have missed, also outside From and To
-	Outages  []Period       // the times in which the storage was unavailable
 	Client   string         // in the budget of reads; the default is Client
 	Appender Appender
 }
 
 // RepairedRule is what live evaluation knows about a rule.
 type RepairedRule struct {
-	Since  time.Time // the first slot with the current definition; zero if the rule is not repaired
+	Since  time.Time // no earlier slot is repaired; zero if the rule is not repaired
 	Series []uint64  // model.HashKey of some series that it has written
-	// OtherSlots has one slot of each other group that has evaluated the same definition.
+	// RevisedAt is the time before which the results are those of an earlier expression, or zero.
+	RevisedAt time.Time
+	// OtherSlots has one slot of each other group that has evaluated the rule.
 	OtherSlots []time.Time
 }
 
@@ -74,7 +75,7 @@ type RepairResult struct {
 	Blocked Period
 	Deleted bool
 	// Undecided has the slots that need another repair from DecidedAt on: missed slots that remain gaps until an overdue input
-	// series counts as ended, and the first slots after an outage.
+	// series counts as ended.
 	Undecided Period
 	DecidedAt time.Time
 }
@@ -90,8 +91,6 @@ type repairState struct {
 	downtimes  []Period // Missed, joined where a series may have had no sample in between
 	deliveries map[deliveryKey]*delivery
 	targets    map[targetsKey]targetIndex
-	// resumptions has those that concern the repaired slots, and are decided.
-	resumptions []resumption
 }
 
 // Repair recomputes results with the scope of the group and the quotas of ctx. It has no Status.
@@ -100,7 +99,6 @@ func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 	state.deliveries = map[deliveryKey]*delivery{}
 	state.targets = map[targetsKey]targetIndex{}
 	state.downtimes = joinPeriods(r.Missed, s.Engine.Options().LookbackDelta)
-	state.planResumptions(s.Engine.Options().LookbackDelta)
 	state.Series = make([][]uint64, len(r.Rules))
 	state.OrderDependent = make([]bool, len(r.Rules))
 	offset := r.Group.Offset
@@ -263,10 +261,29 @@ func (b *batch) exactSteps(metric string) []bool {
 		obstacles := b.recompute.obstacles[r]
 		for step := range exact {
 			exact[step] = exact[step] && obstacles != nil && obstacles[step].reason == noObstacle &&
-				!b.timeOf(step).Before(r.from) && !b.failedSteps[ruleStep{r, step}]
+				!b.timeOf(step).Before(r.from) && !b.failedSteps[ruleStep{r, step}] && !b.isEmptyRevision(r, step)
 		}
 	}
 	return exact
+}
+
+// isRevised reports whether a repair evaluates a step at which the rule had an earlier expression.
+func (b *batch) isRevised(r *plannedRule, step int) bool {
+	return b.repair != nil && b.timeOf(step).Add(b.group.spec.Offset).Before(b.repair.Rules[r.index].RevisedAt)
+}
+
+// isEmptyRevision reports whether a new expression returns nothing at such a step. It may have a typo, so it must not remove the
+// earlier results.
+func (b *batch) isEmptyRevision(r *plannedRule, step int) bool {
+	if !b.isRevised(r, step) {
+		return false
+	}
+	for _, s := range b.series {
+		if s.rule == r && s.returned[step] {
+			return false
+		}
+	}
+	return true
 }
 
 // withdraw replaces the stored results that no rule has returned with stale markers, and reports whether there are any.

@@ -40,6 +40,9 @@ type Dependency struct {
 	Binding  Binding
 	At       time.Time // the end of the times that it reads
 	Range    Range     // includes the ranges in which other rules read its results
+	// Window and NeedsTwoSamples are those of its own Selector.
+	Window          time.Duration
+	NeedsTwoSamples bool
 	// Offset is the sum of the offsets of the selectors through which it is read.
 	Offset time.Duration
 	// Lag is the maximum time from a sample to the first evaluation whose result it can change.
@@ -87,10 +90,12 @@ func (r *resolver) addRule(e Evaluation, reader *Dependency) {
 			Lag:      reader.Lag + e.Lag + offset,
 			crossing: crossing.following(binding),
 		}
+		d.Window = s.Window
+		d.NeedsTwoSamples = s.NeedsTwoSamples
 		d.Range.Length = s.Range.Length + reader.Range.Length
 		d.Range.Cumulative = s.Range.Cumulative || reader.Range.Length > 0 // Each recorded result has its own range.
 
-		key := fmt.Sprint(d.Matchers, d.Reads, d.Binding, d.At.UnixMilli(), d.Range)
+		key := fmt.Sprint(d.Matchers, d.Reads, d.Binding, d.At.UnixMilli(), d.Range, d.Window, d.NeedsTwoSamples)
 		if d.crossing != nil || !r.known[key] { // Each crossing has its own results.
 			r.known[key] = true
 			r.list = append(r.list, d)

@@ -12,6 +12,9 @@ const (
 	Brief = 3 * probeInterval
 	// CatchUpTime is how long senders get after an outage to deliver their backlog.
 	CatchUpTime = arrival.MaxWait
+	// MaxResumeTime is the longest time for which a recording rule waits for its input after an outage. It covers the two
+	// scrapes that a rate requires at an interval of two minutes.
+	MaxResumeTime = 5 * time.Minute
 )
 
 // Period is a time in which the storage was unavailable.

@@ -22,16 +22,22 @@ const (
 	maxStep = 3 * probeInterval
 	// availableFile is an empty file whose modification time is that of the last successful check.
 	availableFile = "last-available"
+	// interruptedFile is an empty file whose modification time is the start of Log.Interruption. It exists until
+	// MaxResumeTime after its end, because the process can restart again before the series have resumed.
+	interruptedFile = "interrupted-since"
 )
 
 // Log records the outages that this node has observed. The zero value is ready for use, and a nil Log has no outages.
 type Log struct {
 	mu struct {
 		sync.Mutex
-		file      string    // see availableFile; can be empty
+		dir       string    // of availableFile and interruptedFile; can be empty
 		failedAt  time.Time // the start of the ongoing period; zero while the storage is available
 		resumedAt time.Time // the end of the last pause of the process
 		startedAt time.Time // of Watch
+		// interruptedAt is the start of the first of the ended periods that are less than MaxResumeTime apart. It is zero once
+		// the last one is older than that.
+		interruptedAt time.Time
 		// recordedFrom is the start of the period in the last call of Record.
 		recordedFrom time.Time
 		// ended has the latest periods, newest first. An array keeps Log comparable, as rules.Outages must be.
@@ -51,14 +57,15 @@ func (l *Log) Resume(dir string) {
 		return
 	}
 
-	file := filepath.Join(dir, availableFile)
-	if info, err := os.Stat(file); err == nil {
-		l.recordFailure(info.ModTime())
-	}
-
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.file = file
+	l.mu.dir = dir
+	if info, err := os.Stat(filepath.Join(dir, availableFile)); err == nil {
+		l.recordFailureLocked(info.ModTime())
+	}
+	if info, err := os.Stat(filepath.Join(dir, interruptedFile)); err == nil {
+		l.mu.interruptedAt = info.ModTime()
+	}
 }
 
 // Watch calls check periodically until ctx ends. An error means that the storage is unavailable. A pause of the process
@@ -88,10 +95,21 @@ func (l *Log) Watch(ctx context.Context, c clock.Clock, check func(context.Conte
 		if l.History().Ongoing() {
 			l.endOutage(recoveryTime(ctx, now, peers))
 		}
-		if file := l.recordSuccess(now); file != "" {
-			_ = touch(file, now) // An older time only makes the next downtime seem longer.
+		if dir, interruptedAt := l.recordSuccess(now); dir != "" {
+			save(dir, now, interruptedAt)
 		}
 	}
+}
+
+// save stores the times that the next process needs. It ignores errors, which only make the next downtime seem longer, or
+// separate it from the previous one.
+func save(dir string, availableAt, interruptedAt time.Time) {
+	if file := filepath.Join(dir, interruptedFile); interruptedAt.IsZero() {
+		_ = os.Remove(file)
+	} else {
+		_ = touch(file, interruptedAt)
+	}
+	_ = touch(filepath.Join(dir, availableFile), availableAt)
 }
 
 // recoveryTime returns since when the storage has been available to any node. That node has done the work of this one.
@@ -163,8 +181,8 @@ func (l *Log) recordFailureLocked(t time.Time) {
 	}
 }
 
-// recordSuccess returns the file in which the caller must save t.
-func (l *Log) recordSuccess(t time.Time) string {
+// recordSuccess returns the arguments with which the caller must save t.
+func (l *Log) recordSuccess(t time.Time) (dir string, interruptedAt time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -172,7 +190,11 @@ func (l *Log) recordSuccess(t time.Time) string {
 		l.mu.first = t
 	}
 	l.mu.last = t
-	return l.mu.file
+
+	if t.Sub(l.mu.ended[0].End) > MaxResumeTime {
+		l.mu.interruptedAt = time.Time{}
+	}
+	return l.mu.dir, l.mu.interruptedAt
 }
 
 // endOutage ends the ongoing period at t. It discards the period if t is not after its start.
@@ -184,6 +206,10 @@ func (l *Log) endOutage(t time.Time) {
 	l.mu.failedAt = time.Time{}
 	if p.Start.IsZero() || !p.End.After(p.Start) {
 		return
+	}
+
+	if l.mu.interruptedAt.IsZero() || p.Start.Before(l.mu.interruptedAt) {
+		l.mu.interruptedAt = p.Start
 	}
 
 	list := []Period{p}
@@ -230,6 +256,27 @@ func (l *Log) History() (h History) {
 		}
 	}
 	return h
+}
+
+// Interruption returns the latest period, together with the earlier ones after which series have had no time to resume.
+// It ends now if it is ongoing.
+func (l *Log) Interruption(now time.Time) (_ Period, ok bool) {
+	h := l.History()
+	if len(h) == 0 {
+		return Period{}, false
+	}
+
+	p := h[0]
+	if p.Ongoing() {
+		p.End = now
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.mu.interruptedAt.IsZero() && l.mu.interruptedAt.Before(p.Start) {
+		p.Start = l.mu.interruptedAt
+	}
+	return p, true
 }
 
 // AvailableFor returns how long all checks have succeeded.

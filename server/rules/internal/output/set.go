@@ -57,7 +57,8 @@ type Results struct {
 	samples    promql.Vector // their labels are those of series, not Metric
 	series     []*series     // one per sample
 	duplicates []int         // positions of the samples whose series has an earlier sample
-	continued  []bool        // by position in Set.list: the series has a sample
+	continued  []bool        // by position in Set.list: the series has a sample, or is omitted
+	omitted    []*series     // of Set.list; they get neither a sample nor a stale marker
 	access     *auth.Access
 }
 
@@ -68,7 +69,7 @@ func (r *Results) Len() int { return len(r.samples) }
 func (r *Results) HasDuplicates() bool { return len(r.duplicates) > 0 }
 
 // Bytes estimates the memory of a Set that has stored the results.
-func (r *Results) Bytes() int64 { return bytesOf(r.series) }
+func (r *Results) Bytes() int64 { return bytesOf(r.series) + bytesOf(r.omitted) }
 
 // Labeled returns the samples with the labels of their series.
 func (r *Results) Labeled() promql.Vector {
@@ -131,6 +132,29 @@ func (s *Set) MatchLabeled(v promql.Vector) *Results {
 	return r
 }
 
+// Omit removes the unknown results from r, and keeps the unknown series of the set from getting stale markers. r must be
+// the result of the latest call of Match, and have no duplicates.
+func (s *Set) Omit(r *Results, isUnknown func(labels.Labels) bool) {
+	kept := 0
+	for i, result := range r.series {
+		if !isUnknown(result.labels()) {
+			r.series[kept] = result
+			r.samples[kept] = r.samples[i]
+			kept++
+		}
+	}
+	r.series = r.series[:kept]
+	r.samples = r.samples[:kept]
+
+	for i, known := range s.list {
+		if isUnknown(known.labels()) {
+			r.continued[i] = true
+			r.omitted = append(r.omitted, known)
+			r.access = nil // Its key can have been derived under another access.
+		}
+	}
+}
+
 // NewHashes returns the model.HashKey of each series of r that the set does not have.
 func (s *Set) NewHashes(r *Results) (hashes []uint64) {
 	for _, result := range r.series {
@@ -160,6 +184,7 @@ func (s *Set) Replace(r *Results, rejected []int) {
 	}
 
 	s.list = slices.DeleteFunc(r.series, func(result *series) bool { return result == nil })
+	s.list = append(s.list, r.omitted...)
 	s.access = r.access
 	for i, known := range s.list {
 		if known.position == unlisted {

@@ -49,6 +49,7 @@ type evaluation struct{ slot, started int64 }
 type Ledger struct {
 	schedule arrival.Schedule
 	window   int64
+	openedAt int64
 	mu       struct {
 		sync.Mutex
 		rules       []Rule
@@ -61,20 +62,17 @@ type Ledger struct {
 		notBefore           int64 // for the next repair
 		pace                pace
 
-		missed  []Span // see Record.Missed
-		outages []Span // see Record.Outages; its elements are never modified
+		missed []Span // see Record.Missed
 		// postponed becomes outdated at postponedUntil.
 		postponed      Span
 		postponedUntil int64
 
-		lateness Lateness
 		// backlog is a part of outdated, and runningBacklog of running.
 		backlog, runningBacklog Backlog
 		// observed is Record.Observed. An earlier Ledger has handled the arrivals until inherited.
 		observed, inherited int64
 
 		unrepaired Unrepaired
-		blocked    Blocked
 		saved      Record
 		savedAt    int64
 	}
@@ -83,14 +81,10 @@ type Ledger struct {
 // NewLedger returns the Ledger of a group that starts at a slot. saved is the group's last Record, or the zero value. Results
 // that are older than window are not repaired.
 func NewLedger(s arrival.Schedule, window time.Duration, definitions []Definition, saved Record, slot, now int64) *Ledger {
-	l := &Ledger{schedule: s, window: window.Milliseconds()}
+	l := &Ledger{schedule: s, window: window.Milliseconds(), openedAt: now}
 	l.mu.saved = saved
 	l.mu.rules = saved.Rules
 	l.mu.next = slot
-	l.mu.lateness = saved.Lateness
-	if saved.Lateness.Start != 0 && now-saved.Lateness.Start > latenessPeriod { // The rest of that period is unknown.
-		l.mu.lateness.Start = now
-	}
 
 	l.Define(definitions, slot, now)
 	l.resumeLocked(saved, slot-1, now)
@@ -100,19 +94,16 @@ func NewLedger(s arrival.Schedule, window time.Duration, definitions []Definitio
 // resumeLocked takes over the work that is left in the Record of a group that was evaluated until end at the latest.
 func (l *Ledger) resumeLocked(saved Record, end, now int64) {
 	if saved.Unrepaired.Reported(now) {
-		l.mu.unrepaired.Span = l.mu.unrepaired.Union(saved.Unrepaired.Span)
-		l.mu.unrepaired.At = max(l.mu.unrepaired.At, saved.Unrepaired.At)
+		l.mu.unrepaired.merge(saved.Unrepaired)
 	}
-	l.mu.blocked.add(saved.Blocked, now)
 
 	l.mu.inherited = max(l.mu.inherited, saved.Observed)
 	l.mu.observed = max(l.mu.observed, saved.Observed)
 	if saved.Backlog.From != 0 {
 		l.mu.backlog = l.mu.backlog.union(saved.Backlog)
-		l.reportEditedLocked(Span{From: saved.Backlog.From, To: end}, saved.Backlog.Lag, now)
+		l.reportEditedLocked(Span{From: saved.Backlog.From, To: end}, now)
 	}
 
-	l.addOutagesLocked(saved.Outages, now)
 	for _, s := range saved.Missed {
 		l.addMissedLocked(s, now)
 	}
@@ -138,7 +129,7 @@ func (l *Ledger) Begin(slot, now int64) {
 	l.mu.evaluations = append(l.mu.evaluations, evaluation{slot: slot, started: now})
 }
 
-// End records the end of the evaluation that Begin has started. failed means that the storage has failed a recording rule.
+// End records the end of the evaluation that Begin has started. failed means that a recording rule lacks results because of an outage.
 func (l *Ledger) End(failed bool, now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,13 +169,15 @@ func (l *Ledger) Observe(arrivals []arrival.Arrival, now int64) {
 		// A group that waits for its input can start before the last slot of the one that it continues.
 		begun := max(l.begunLocked(a.At), min(a.At, l.movedUntilLocked()))
 		slots := Span{From: a.First, To: min(a.Last, begun)}
-		l.markLocked(slots, now)
 		if slots.From <= slots.To && !a.Assumed {
 			l.mu.pace.observe(a)
 			l.observeLagLocked(slots, a.At, now)
 		}
+		l.markLocked(slots, now)
 	}
-	l.advanceLatenessLocked(now)
+	if l.mu.outdated.Empty() { // No rule was in effect at the slots of the backlog.
+		l.mu.backlog = Backlog{}
+	}
 
 	if !l.mu.postponed.Empty() && now >= l.mu.postponedUntil {
 		l.markLocked(l.mu.postponed, now)
@@ -212,10 +205,13 @@ func (l *Ledger) markLocked(s Span, now int64) {
 	since := s.To + 1
 	for _, r := range l.mu.rules {
 		since = min(since, r.firstRepairable())
+		if l.mu.backlog.revises(r) {
+			since = min(since, max(l.mu.backlog.From, r.Revised.From))
+		}
 	}
 	s.From = l.schedule.SlotFrom(max(s.From, since))
 	if oldest := l.schedule.SlotFrom(now - l.window); s.From < oldest && s.From <= s.To {
-		l.mu.unrepaired.add(Span{From: s.From, To: min(s.To, oldest)}, now)
+		l.mu.unrepaired.addExpired(Span{From: s.From, To: min(s.To, oldest)}, now)
 		s.From = oldest
 	}
 	if s.From > s.To {
@@ -255,7 +251,6 @@ type Task struct {
 	Parts   []Part // must be repaired in this order
 	Rules   []Rule // must not be modified
 	Missed  []Span // see Record.Missed
-	Outages []Span // see Record.Outages; must not be modified
 	started int64
 }
 
@@ -264,7 +259,12 @@ func (l *Ledger) Start(now int64) Task {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	// The slots that were evaluated since a backlog can have read outdated results of the same group.
 	all := l.mu.outdated
+	if l.mu.backlog.From != 0 && now-all.To < evaluationHistory {
+		all.To = max(all.To, l.mu.next-1)
+	}
+
 	l.mu.running = Span{From: all.From, To: min(all.To, l.mu.next-1)}
 	l.mu.runningBacklog = l.mu.backlog
 	l.mu.outdated = Span{}
@@ -272,7 +272,7 @@ func (l *Ledger) Start(now int64) Task {
 	l.mu.pace.start(now)
 	l.markLocked(Span{From: l.mu.next, To: all.To}, now)
 	if oldest := now - l.window - evaluationHistory; all.From < oldest { // The repair was delayed.
-		l.mu.unrepaired.add(Span{From: all.From, To: min(all.To, oldest)}, now)
+		l.mu.unrepaired.addExpired(Span{From: all.From, To: min(all.To, oldest)}, now)
 		l.mu.running.From = min(oldest, l.mu.running.To)
 	}
 
@@ -281,7 +281,6 @@ func (l *Ledger) Start(now int64) Task {
 		Parts:   l.partsLocked(Span{From: l.mu.running.From, To: all.To}),
 		Rules:   slices.Clone(l.mu.rules),
 		Missed:  slices.Clone(l.mu.missed),
-		Outages: l.mu.outages,
 		started: now,
 	}
 }
@@ -325,8 +324,11 @@ func (l *Ledger) Finish(t Task, o Outcome, now int64) {
 		l.mu.postponedUntil = max(l.mu.postponedUntil, o.PostponedUntil)
 	}
 
-	// Other slots also differ if they were complete, and some of their input has been deleted since.
-	if backlog.From != 0 && o.Blocked.To >= backlog.From {
-		l.blockLocked(Span{From: max(o.Blocked.From, backlog.From), To: o.Blocked.To + second}, backlog.Lag, o.Deleted, now)
+	// Other slots also differ if they were complete, and some of their input has been deleted since. A short backlog is only
+	// reported after an edit, because another writer of the same series can block every repair.
+	isSignificant := backlog.Lag > longLag || slices.ContainsFunc(t.Rules, backlog.revises)
+	if isSignificant && o.Blocked.To >= backlog.From {
+		l.mu.unrepaired.add(Span{From: max(o.Blocked.From, backlog.From), To: o.Blocked.To + second}, now)
+		l.mu.unrepaired.Deleted = l.mu.unrepaired.Deleted || o.Deleted
 	}
 }

@@ -27,22 +27,19 @@ type Record struct {
 	Unrepaired Unrepaired `json:"unrepaired,omitzero"`
 	// Missed has the slots that may have no live evaluation, in order. That also applies to all slots from Final on.
 	Missed []Span `json:"missed,omitempty"`
-	// Outages has the times of the recent long outages of the storage, as each owner has observed them. They can overlap.
-	Outages []Span `json:"outages,omitempty"`
 
-	Lateness Lateness `json:"lateness,omitzero"`
-	Backlog  Backlog  `json:"backlog,omitzero"`
-	Observed int64    `json:"observed,omitempty"` // the last arrival of a backlog
-	Blocked  Blocked  `json:"blocked,omitzero"`
+	Backlog  Backlog `json:"backlog,omitzero"`
+	Observed int64   `json:"observed,omitempty"` // the last arrival of a backlog
 
 	// Removed is when the rules were removed from their group, or 0. Such a Record exists only for Ledger.Adopt.
 	Removed int64 `json:"removed,omitempty"`
 }
 
-// Unrepaired has the outdated slots that were too old to be repaired.
+// Unrepaired has the outdated slots that are too old to be repaired, or that a repair must not overwrite.
 type Unrepaired struct {
 	Span
-	At int64 `json:"at"` // when that was last found
+	At      int64 `json:"at"`                // when that was last found
+	Deleted bool  `json:"deleted,omitempty"` // the reason is a deletion for some of the slots
 }
 
 // Reported reports whether an operator must be notified.
@@ -50,37 +47,48 @@ func (u Unrepaired) Reported(now int64) bool { return !u.Empty() && now-u.At < r
 
 func (u *Unrepaired) add(s Span, now int64) {
 	if !u.Reported(now) {
-		u.Span = Span{}
+		*u = Unrepaired{}
 	}
-	s.To += unrepairedResolution - s.To%unrepairedResolution
 	u.Span = u.Union(s)
 	u.At = now - now%unrepairedResolution
 }
 
+// addExpired adds slots that have left the window. It rounds their end up, because that advances with the window.
+func (u *Unrepaired) addExpired(s Span, now int64) {
+	s.To += unrepairedResolution - s.To%unrepairedResolution
+	u.add(s, now)
+}
+
+// merge adds another report. It discards the older one if that had expired when the other was made.
+func (u *Unrepaired) merge(other Unrepaired) {
+	latest := max(u.At, other.At)
+	switch {
+	case !other.Reported(latest):
+	case !u.Reported(latest):
+		*u = other
+	default:
+		*u = Unrepaired{Span: u.Union(other.Span), At: latest, Deleted: u.Deleted || other.Deleted}
+	}
+}
+
 // DecodeRecord returns the zero value if the encoding is invalid.
-func DecodeRecord(value []byte) (r Record) {
-	if json.Unmarshal(value, &r) != nil {
+func DecodeRecord(value []byte) Record {
+	var stored struct {
+		Record
+		Blocked Unrepaired `json:"blocked"` // a second report in release 0.8.0
+	}
+	if json.Unmarshal(value, &stored) != nil {
 		return Record{}
 	}
-	return r
+
+	stored.Unrepaired.merge(stored.Blocked)
+	return stored.Record
 }
 
 // Encode returns the value for DecodeRecord.
 func (r Record) Encode() []byte {
 	value, _ := json.Marshal(r) // It has only numbers.
 	return value
-}
-
-// Reported returns the slots about which an operator must be notified, and whether a deletion has prevented the repair of some.
-func (r Record) Reported(now int64) (u Unrepaired, deleted bool) {
-	if r.Unrepaired.Reported(now) {
-		u = r.Unrepaired
-	}
-	if r.Blocked.Reported(now) {
-		u = Unrepaired{Span: u.Union(r.Blocked.Span), At: max(u.At, r.Blocked.At)}
-		deleted = r.Blocked.Deleted
-	}
-	return u, deleted
 }
 
 // Unsaved returns the current Record if it must be saved. The caller then calls Saved.
@@ -91,11 +99,8 @@ func (l *Ledger) Unsaved(now int64) (_ Record, ok bool) {
 	r := Record{
 		Final:      min(l.mu.next, now) - finalAge,
 		Unrepaired: l.mu.unrepaired,
-		Outages:    l.mu.outages,
-		Lateness:   l.mu.lateness,
 		Backlog:    l.pendingBacklogLocked(),
 		Observed:   l.mu.observed,
-		Blocked:    l.mu.blocked,
 	}
 	if s := l.mu.outdated.Union(l.mu.running).Union(l.mu.postponed); !s.Empty() {
 		r.Final = min(r.Final, s.From)
@@ -121,10 +126,7 @@ func (l *Ledger) Unsaved(now int64) (_ Record, ok bool) {
 func (l *Ledger) progressChangedLocked(r Record, now int64) bool {
 	saved := &l.mu.saved
 	advances := r.Final > saved.Final && now-l.mu.savedAt >= finalAge
-	reportChanged := r.Unrepaired != saved.Unrepaired || r.Blocked != saved.Blocked
-	latenessChanged := r.Backlog.From != saved.Backlog.From || r.Lateness.Start != saved.Lateness.Start
-	outagesChanged := !slices.Equal(r.Outages, saved.Outages)
-	return advances || r.Final < saved.Final || reportChanged || latenessChanged || outagesChanged
+	return advances || r.Final < saved.Final || r.Unrepaired != saved.Unrepaired || r.Backlog.From != saved.Backlog.From
 }
 
 // rulesChangedLocked reports whether the rules must be saved. A Record has at most share series of each.
@@ -135,7 +137,7 @@ func (l *Ledger) rulesChangedLocked(share int, now int64) bool {
 			return false
 		}
 
-		sameHistory := current.Edited == stored.Edited && slices.Equal(current.Moved, stored.Moved)
+		sameHistory := current.Edited == stored.Edited && current.Revised == stored.Revised && slices.Equal(current.Moved, stored.Moved)
 		return current.Definition == stored.Definition && current.Since == stored.Since && sameHistory
 	})
 }

@@ -46,24 +46,17 @@ func Load(s Store, group uint64) (saved repair.Record) {
 	return saved
 }
 
-// Report has the slots of a group that could not be repaired.
-type Report struct {
-	repair.Unrepaired
-	Deleted bool // a deletion is among the reasons
-}
-
-// Reports returns the current reports by Group.ID.
-func Reports(s Store, now time.Time) map[uint64]Report {
-	reports := map[uint64]Report{}
+// Reports returns the slots that could not be repaired, by Group.ID.
+func Reports(s Store, now time.Time) map[uint64]repair.Unrepaired {
+	reports := map[uint64]repair.Unrepaired{}
 	for _, r := range s.Records(prefix) {
 		hasReport := bytes.Contains(r.Value, []byte(`"at"`)) // It saves decoding the others.
 		if !hasReport || strings.HasPrefix(r.Key, removedPrefix) {
 			continue
 		}
 
-		slots, deleted := repair.DecodeRecord(r.Value).Reported(now.UnixMilli())
-		if !slots.Empty() {
-			reports[groupOf(r.Key)] = Report{Unrepaired: slots, Deleted: deleted}
+		if u := repair.DecodeRecord(r.Value).Unrepaired; u.Reported(now.UnixMilli()) {
+			reports[groupOf(r.Key)] = u
 		}
 	}
 	return reports

@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
-	"github.com/strandline-db/strandline/server/rules/internal/repair"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -55,9 +54,7 @@ type Store interface {
 // Options are the dependencies of Work. All fields are required.
 type Options struct {
 	// Groups returns the groups of all nodes. The records of other groups are eventually deleted.
-	Groups func() []Group
-	// Outages returns the long outages that this node has observed, and that have ended.
-	Outages   func() []repair.Span
+	Groups    func() []Group
 	State     func() State
 	Arrivals  Arrivals
 	Evaluator Evaluator
@@ -81,12 +78,10 @@ func Work(ctx context.Context, o Options) {
 
 		groups := o.Groups()
 		removed := records.removed(groups, o.Clock.Now())
-		outages := o.Outages()
 		for _, g := range groups {
 			if g.Run != nil {
 				g.Run.adopt(removed, o.Arrivals, o.Clock.Now())
 				g.Run.observe(o.Arrivals, g.ID, o.Clock.Now())
-				g.Run.ObserveOutages(outages, o.Clock.Now().UnixMilli())
 			}
 		}
 		if state == Unavailable {

@@ -111,12 +111,15 @@ func requestFor(request backfill.Repair, task repair.Task, part repair.Part) *ba
 	request.From = time.UnixMilli(part.From)
 	request.To = time.UnixMilli(part.To)
 	request.Missed = periodsOf(task.Missed)
-	request.Outages = periodsOf(task.Outages)
 
 	for i, rule := range task.Rules {
 		known := backfill.RepairedRule{Series: rule.Series, OtherSlots: []time.Time{time.UnixMilli(rule.Since)}}
 		for _, moved := range rule.Moved {
 			known.OtherSlots = append(known.OtherSlots, time.UnixMilli(moved.From))
+		}
+		if !rule.Revised.Empty() {
+			known.RevisedAt = time.UnixMilli(rule.Revised.To)
+			known.OtherSlots = append(known.OtherSlots, time.UnixMilli(rule.Revised.From))
 		}
 		if part.Since[i] != 0 {
 			known.Since = time.UnixMilli(part.Since[i])

@@ -19,15 +19,25 @@ const (
 	intervalSteps = 7
 )
 
-// Timeline summarizes the recent timestamps of a series.
+// Timeline summarizes the recent timestamps of a series. It is the only estimate of when a series lacks samples.
 type Timeline struct {
+	First    time.Time // zero if there are no samples
+	Previous time.Time // of the sample before Last; zero if there is none, or one of them is a stale marker
 	Last     time.Time // zero if there are no samples
 	Interval time.Duration
 	Ended    bool // the last sample is a stale marker, or there is none
 	Gaps     []Gap
 
-	samples  int
-	measured bool // Interval is not assumed
+	samples   int
+	measured  bool // Interval is not assumed
+	absences  []absence
+	finalGaps []Gap // those that end with a stale marker
+}
+
+// absence is the time from a stale marker to the next value.
+type absence struct {
+	marker  time.Time
+	resumed time.Time // zero if the series has no later value
 }
 
 // Gap is a time between two samples that exceeds the interval. It can be shorter than two, as when an HA pair changes its replica.
@@ -67,44 +77,91 @@ func (g Gap) Affects(at time.Time, r inputs.Range) (since time.Time, ok bool) {
 type TimelineReader struct {
 	iterator  chunkenc.Iterator
 	histogram *histogram.FloatHistogram
-	steps     []step
+
+	// These describe the series that is being read.
+	timeline   Timeline
+	steps      []step // between two values
+	finalSteps []step // from a value to a stale marker
 }
 
-// step has the timestamps of two consecutive samples, neither of which is a stale marker.
+// step has the timestamps of two consecutive samples.
 type step struct{ from, to int64 }
 
 func (s step) length() time.Duration { return time.Duration(s.to-s.from) * time.Millisecond }
 
 // Read returns the timeline of a series.
 func (r *TimelineReader) Read(s storage.Series) (Timeline, error) {
-	t := Timeline{Interval: assumedInterval, Ended: true}
+	r.reset()
 	r.iterator = s.Iterator(r.iterator)
-	r.steps = r.steps[:0]
-
-	var last int64
 	for kind := r.iterator.Next(); kind != chunkenc.ValNone; kind = r.iterator.Next() {
-		isMarker := r.isStaleMarker(kind)
-		if !t.Ended && !isMarker {
-			r.steps = append(r.steps, step{from: last, to: r.iterator.AtT()})
-		}
-		last = r.iterator.AtT()
-		t.Ended = isMarker
-		t.samples++
+		r.add(r.iterator.AtT(), r.isStaleMarker(kind))
 	}
-	if t.samples > 0 {
-		t.Last = time.UnixMilli(last)
+	return r.finish(), r.iterator.Err()
+}
+
+// TimelineOf returns the timeline of a series that has values at ascending times in milliseconds.
+func TimelineOf(times []int64) Timeline {
+	var r TimelineReader
+	r.reset()
+	for _, t := range times {
+		r.add(t, false)
+	}
+	return r.finish()
+}
+
+func (r *TimelineReader) reset() {
+	r.timeline = Timeline{Interval: assumedInterval, Ended: true}
+	r.steps = r.steps[:0]
+	r.finalSteps = r.finalSteps[:0]
+}
+
+// add adds the next sample.
+func (r *TimelineReader) add(timestamp int64, isMarker bool) {
+	t := &r.timeline
+	at := time.UnixMilli(timestamp)
+	if t.samples == 0 {
+		t.First = at
 	}
 
+	t.Previous = time.Time{}
+	switch {
+	case !isMarker && !t.Ended:
+		t.Previous = t.Last
+		r.steps = append(r.steps, step{from: t.Last.UnixMilli(), to: timestamp})
+	case !isMarker && t.samples > 0:
+		t.absences[len(t.absences)-1].resumed = at
+	case isMarker && !t.Ended:
+		r.finalSteps = append(r.finalSteps, step{from: t.Last.UnixMilli(), to: timestamp})
+		t.absences = append(t.absences, absence{marker: at})
+	case isMarker && t.samples == 0:
+		t.absences = append(t.absences, absence{marker: at})
+	}
+
+	t.Last = at
+	t.Ended = isMarker
+	t.samples++
+}
+
+// finish derives the interval and the gaps from the steps.
+func (r *TimelineReader) finish() Timeline {
+	t := r.timeline
 	if len(r.steps) > 0 {
 		t.Interval = medianLength(r.steps[max(0, len(r.steps)-intervalSteps):])
 		t.measured = true
 	}
-	for _, s := range r.steps {
+
+	t.Gaps = t.gapsAmong(r.steps)
+	t.finalGaps = t.gapsAmong(r.finalSteps)
+	return t
+}
+
+func (t *Timeline) gapsAmong(steps []step) (gaps []Gap) {
+	for _, s := range steps {
 		if s.length() > t.maxStep() {
-			t.Gaps = append(t.Gaps, Gap{From: time.UnixMilli(s.from), To: time.UnixMilli(s.to), Excess: s.length() - t.Interval})
+			gaps = append(gaps, Gap{From: time.UnixMilli(s.from), To: time.UnixMilli(s.to), Excess: s.length() - t.Interval})
 		}
 	}
-	return t, r.iterator.Err()
+	return gaps
 }
 
 func (r *TimelineReader) isStaleMarker(kind chunkenc.ValueType) bool {
