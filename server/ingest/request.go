@@ -54,6 +54,7 @@ type Request struct {
 
 	beforeRules, afterRules policyStage // see setPolicy
 	teamLabel               policyStage // see rejectTeamLabel
+	destination             uint64
 
 	applied model.Applied // of all batches
 

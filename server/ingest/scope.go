@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
@@ -40,6 +41,12 @@ func (r *Request) setPolicy(overrides map[string]string) {
 	if s == nil && len(overrides) == 0 {
 		return
 	}
+
+	r.destination = labels.FromMap(overrides).Hash()
+	if s != nil {
+		r.destination += xxhash.Sum64String(s.String())
+	}
+
 	early := labels.EmptyLabels()
 	if r.h.relabeler.HasRules() { // so that rules can match the tenant, for example
 		early = s.Fixed()
@@ -47,6 +54,10 @@ func (r *Request) setPolicy(overrides map[string]string) {
 	r.beforeRules.policy = relabeler.NewPolicy(overrides, early, nil)
 	r.afterRules.policy = relabeler.NewPolicy(nil, s.Fixed(), s)
 }
+
+// Destination returns a hash of the scope and the extra labels of the request. If it differs between two requests, the same
+// labels can refer to different series.
+func (r *Request) Destination() uint64 { return r.destination }
 
 // enforce applies the policy of a stage.
 func (r *Request) enforce(w *stagedBatch, stage *policyStage) error {

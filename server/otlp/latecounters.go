@@ -3,6 +3,7 @@ package otlp
 import (
 	"hash/maphash"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -16,6 +17,8 @@ import (
 //
 // A wrong 0 would count the whole value again, so all of these must hold:
 //
+//   - The counter is from an SDK. The receivers of a collector report counters of other systems, which have a value long
+//     before someone enables them.
 //   - The export has every metric and counter of the previous one. Otherwise, a collector may have renamed an attribute,
 //     or may send the resource in several parts.
 //   - The series has no stored sample since its start. Otherwise, it is reported only at times, or relabeling merges it.
@@ -23,6 +26,9 @@ import (
 const (
 	// maxExportGap is how old the previous export may be, in milliseconds.
 	maxExportGap = 60 * 60_000
+	// maxZeroAge is how long before its counter a 0 is stored, in milliseconds. It is the default interval of the SDKs. Behind a
+	// load balancer, the previous export that this node has received can be older than the range of an alert.
+	maxZeroAge = 60_000
 	// generationBytes is half the memory of an exportTable. Each generation holds about a million counters.
 	generationBytes = 4 << 20
 	// exportBytes is the memory of an entry of an exportTable, without its IDs.
@@ -31,7 +37,7 @@ const (
 
 // exportSummary describes the data points of one resource in one request.
 type exportSummary struct {
-	resource uint64 // the hash of its attributes
+	resource uint64 // a hash of its attributes and of the destination of the request
 	t        int64  // the newest timestamp
 	// checksum changes with its metrics, and with the number and the starts of its counters. It is much cheaper than ids.
 	checksum uint64
@@ -84,7 +90,7 @@ func (x *exportTable) record(exports []exportSummary) {
 // lateCounters finds the counters of one request that the previous export of their resource did not have.
 type lateCounters struct {
 	exports []exportSummary // to record once the request is stored
-	zeroAt  map[int32]int64 // the time of the previous export, by the index of a data point
+	zeroAt  map[int32]int64 // the time of the 0, by the index of a data point
 	zeros   model.Batch     // for the series in the batch of the appender
 }
 
@@ -92,8 +98,13 @@ type lateCounters struct {
 func (a *appender) findLateCounters(table *exportTable) {
 	for i := range a.resources {
 		r := &a.resources[i]
+		if !a.isFromSDK(r) {
+			continue
+		}
+
 		current := a.summarize(r)
-		previous, isKnown := table.get(r.hash)
+		current.resource = r.hash + a.request.Destination()
+		previous, isKnown := table.get(current.resource)
 		if isKnown && current.t <= previous.t { // It is a retry, or was delayed.
 			continue
 		}
@@ -109,6 +120,17 @@ func (a *appender) findLateCounters(table *exportTable) {
 	}
 }
 
+// isFromSDK reports whether a resource is an instrumented service. The attributes telemetry.sdk.* cannot show that, because
+// programs that set their own resource often omit them.
+func (d *decoder) isFromSDK(r *resource) bool {
+	for _, s := range within(d.scopes, r.scopes) {
+		if s.name == "" || strings.Contains(s.name, "receiver") { // The scope of a receiver is its import path.
+			return false
+		}
+	}
+	return slices.ContainsFunc(within(d.attributes, r.attributes), func(a attribute) bool { return a.key == serviceName })
+}
+
 func (d *decoder) metricsOf(r *resource) []metric {
 	scopes := within(d.scopes, r.scopes)
 	return d.metrics[scopes[0].metrics.from:scopes[len(scopes)-1].metrics.to]
@@ -119,9 +141,9 @@ func (m *metric) isCounter(p *point) bool {
 	return p.start > 0 && !p.stale && !m.delta && (m.monotonic || m.kind == kindHistogram || m.kind == kindExponential)
 }
 
-// summarize returns an export without its IDs.
+// summarize returns the time and the checksum of an export.
 func (d *decoder) summarize(r *resource) exportSummary {
-	e := exportSummary{resource: r.hash}
+	var e exportSummary
 	metrics := d.metricsOf(r)
 	for i := range metrics {
 		m := &metrics[i]
@@ -191,7 +213,7 @@ func (a *appender) markLateCounters(r *resource, previous *exportSummary) {
 			}
 
 			if _, isKnown := slices.BinarySearch(previous.ids, a.counterID(m, p)); !isKnown {
-				a.late.zeroAt[int32(k)] = previous.t
+				a.late.zeroAt[int32(k)] = max(previous.t, p.t-maxZeroAge)
 				a.spend(entryBytes)
 			}
 		}

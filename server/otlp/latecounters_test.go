@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,10 +39,27 @@ func gaugeAt(minute int) string {
 	return gauge(fmt.Sprintf(`{"timeUnixNano":"%d","asInt":"1"}`, (truthEpoch+60*int64(minute))*1e9))
 }
 
+func requestFrom(scope string, metrics ...string) string {
+	return strings.Replace(request(metrics...), `[{"metrics"`, fmt.Sprintf(`[{"scope":{"name":%q},"metrics"`, scope), 1)
+}
+
+func sdkRequest(metrics ...string) string { return requestFrom("example.com/shop", metrics...) }
+
 func (s *truthStore) sendExport(metrics ...string) {
 	s.t.Helper()
-	rejected, message := s.handler.export(s.t, request(metrics...))
-	require.Zero(s.t, rejected, message)
+	s.post("", sdkRequest(metrics...))
+}
+
+// post sends a request with a query string, and requires that it is stored.
+func (s *truthStore) post(parameters, body string) *fasthttp.RequestCtx {
+	s.t.Helper()
+	ctx := jsonRequest("", []byte(body))
+	ctx.Request.SetRequestURI(Path + "?" + parameters)
+	s.handler.serveExport(ctx)
+
+	partial := partialSuccess(s.t, typeJSON, ctx)
+	require.Zero(s.t, partial.RejectedDataPoints(), partial.ErrorMessage())
+	return ctx
 }
 
 // valuesAt evaluates an instant query, and returns its values by the label sender.
@@ -88,9 +106,19 @@ func TestLateCountersOfOldProcessEqualLedger(t *testing.T) {
 	}
 }
 
+func TestLateCounterInTwoDestinations(t *testing.T) {
+	s := newLateStore(t)
+	for minute, values := range []map[string]int{{"a": 5}, {"a": 5, "error": 1}} {
+		s.post("extra_label=team=a", sdkRequest(counters(longAgo, minute, values)...))
+		s.post("extra_label=team=b", sdkRequest(counters(longAgo, minute, values)...))
+	}
+
+	require.Equal(t, map[string]float64{"a": 0, "error": 2}, s.valuesAt("sum by (sender) (exact_increase(x_total[1h]))", 1))
+}
+
 func TestFirstErrorOfOldProcessAlerts(t *testing.T) {
 	s := newLateStore(t)
-	s.sendExport(gaugeAt(0))
+	s.sendExport(gaugeAt(-10)) // A load balancer has sent the later ones to other nodes.
 	for minute := 1; minute < 10; minute++ {
 		s.sendExport(append(counters(longAgo, minute, map[string]int{"error": 1}), gaugeAt(minute))...)
 	}
@@ -121,6 +149,23 @@ func TestOldEventsDoNotCountAgain(t *testing.T) {
 		"gauges and counters from separate receivers": func(s *truthStore) {
 			s.sendExport(gaugeAt(0))
 			s.sendExport(counters(longAgo, 1, both)...)
+		},
+		"a receiver with a newly enabled counter": func(s *truthStore) {
+			const scope = "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/hostmetricsreceiver/internal/scraper/diskscraper"
+			s.post("", requestFrom(scope, counters(longAgo, 0, one)...))
+			s.post("", requestFrom(scope, counters(longAgo, 1, both)...))
+		},
+		"a converter without a scope": func(s *truthStore) {
+			s.post("", request(counters(longAgo, 0, one)...))
+			s.post("", request(counters(longAgo, 1, both)...))
+		},
+		"a resource that is not a service": func(s *truthStore) {
+			s.post("", strings.Replace(sdkRequest(counters(longAgo, 0, one)...), serviceName, "host.name", 1))
+			s.post("", strings.Replace(sdkRequest(counters(longAgo, 1, both)...), serviceName, "host.name", 1))
+		},
+		"an equal resource of another team": func(s *truthStore) {
+			s.post("extra_label=team=a", sdkRequest(counters(longAgo, 0, one)...))
+			s.post("extra_label=team=b", sdkRequest(counters(longAgo, 1, both)...))
 		},
 		"a renamed attribute value": func(s *truthStore) {
 			s.sendExport(counters(longAgo, 0, one)...)
@@ -215,7 +260,7 @@ func TestLateCounterSurvivesFailedRequest(t *testing.T) {
 			s.sendExport(gaugeAt(0))
 
 			next := append(counters(longAgo, 1, map[string]int{"error": 3}), gaugeAt(1))
-			failed := jsonRequest("", []byte(request(next...)))
+			failed := jsonRequest("", []byte(sdkRequest(next...)))
 			s.handler.serveExport(failed)
 			require.Equal(t, fasthttp.StatusServiceUnavailable, failed.Response.StatusCode())
 
@@ -228,12 +273,10 @@ func TestLateCounterSurvivesFailedRequest(t *testing.T) {
 func TestZerosAreRelabeled(t *testing.T) {
 	s := newLateStore(t)
 	s.handler.in.SetRelabeling([]*relabel.Config{dropSender("dropped")}, 1<<20)
-	s.sendExport(gaugeAt(0))
+	s.post("extra_label=team=shop", sdkRequest(gaugeAt(0)))
 
-	body := request(append(counters(longAgo, 1, map[string]int{"kept": 1, "dropped": 1}), gaugeAt(1))...)
-	ctx := jsonRequest("", []byte(body))
-	ctx.Request.SetRequestURI(Path + "?extra_label=team=shop")
-	s.handler.serveExport(ctx)
+	next := append(counters(longAgo, 1, map[string]int{"kept": 1, "dropped": 1}), gaugeAt(1))
+	ctx := s.post("extra_label=team=shop", sdkRequest(next...))
 
 	require.Equal(t, "4", string(ctx.Response.Header.Peek("X-Strandline-Samples-Dropped")), "the zeros must not count")
 	require.Equal(t, map[string]float64{"kept": 0}, s.valuesAt("x_total", 0))
