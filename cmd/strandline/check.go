@@ -166,8 +166,8 @@ func newCheckRules() *cobra.Command {
 			for _, g := range groups {
 				n += len(g.Rules)
 			}
-			for _, r := range rules.Duplicates(groups) {
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s: warning: more than one rule produces %s\n", file, r)
+			for _, warning := range rules.Warnings(groups) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s: warning: %s\n", file, warning)
 			}
 			return fmt.Sprintf("%d groups, %d rules", len(groups), n), err
 		})

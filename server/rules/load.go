@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/internal/alerttemplate"
 	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 )
 
@@ -109,19 +110,22 @@ func specOf(rg *rulefmt.RuleGroup, r *rulefmt.Rule, p parser.Parser) (Spec, erro
 	return s, nil
 }
 
-// Duplicates returns the rules that occur more than once with the same name and labels. They write the same series, so only
-// one of their values is kept.
-func Duplicates(groups []GroupSpec) []string {
-	var duplicates []string
+// Warnings describes the valid rules that probably do not have the intended effect.
+func Warnings(groups []GroupSpec) (warnings []string) {
 	counts := map[string]int{}
 	for _, g := range groups {
 		for _, r := range g.Rules {
+			// Rules with the same name and labels write the same series, so only one of their values is kept.
 			id := r.identity()
 			counts[id]++
 			if counts[id] == 2 {
-				duplicates = append(duplicates, r.Name+" "+r.Labels.String())
+				warnings = append(warnings, "more than one rule produces "+r.Name+" "+r.Labels.String())
+			}
+
+			if r.Alerting {
+				warnings = append(warnings, alerttemplate.LabelWarnings(r.Name, r.Labels)...)
 			}
 		}
 	}
-	return duplicates
+	return warnings
 }

@@ -29,9 +29,9 @@ func TestLoadAppliesDefaultsAndNamesListItems(t *testing.T) {
 	require.Empty(t, groups)
 }
 
-func TestDuplicates(t *testing.T) {
+func TestWarningAboutDuplicates(t *testing.T) {
 	groups, err := Parse("f", []byte("groups:\n- name: g\n  rules:\n  - {record: a, expr: up}\n  - {record: a, expr: up, labels: {b: c}}\n- name: h\n  rules:\n  - {record: a, expr: '1'}\n  - {record: a, expr: '2'}\n"), parser.NewParser(parser.Options{}), Defaults{})
-	if got := Duplicates(groups); err != nil || !slices.Equal(got, []string{"a {}"}) {
+	if got := Warnings(groups); err != nil || !slices.Equal(got, []string{"more than one rule produces a {}"}) {
 		t.Errorf("got %q %v", got, err)
 	}
 }
@@ -46,4 +46,20 @@ func TestRuleKeepsMeaning(t *testing.T) {
 	if a, b := groups[0].Rules[0].Query, groups[0].Rules[1].Query; a != "up*1001ms" || b != "up * 1s" {
 		t.Errorf("got %q and %q", a, b)
 	}
+}
+
+func TestWarningAboutValueInLabel(t *testing.T) {
+	const file = `groups:
+- name: g
+  labels: {size: '{{ $value }}'}
+  rules:
+  - {alert: Inherits, expr: a}
+  - {alert: Overrides, expr: a, labels: {size: big}, annotations: {size: '{{ $value }}'}}
+  - {record: recorded, expr: a}`
+	groups, err := Parse("f", []byte(file), parser.NewParser(parser.Options{}), Defaults{})
+	require.NoError(t, err, "Prometheus accepts such a rule")
+
+	warnings := Warnings(groups)
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], `the label "size" of the alert "Inherits" uses $value`)
 }

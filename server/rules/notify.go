@@ -109,6 +109,3 @@ func (n notifyingRule) Header() notification.Header {
 	header.Link = n.group.link(expr)
 	return header
 }
-
-// Told returns an alert's labels with those external labels that it does not have itself.
-func Told(ls, external labels.Labels) labels.Labels { return notification.WithExternal(ls, external) }

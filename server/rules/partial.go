@@ -1,12 +1,12 @@
 package rules
 
 import (
-	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/server/internal/alerttemplate"
 	"github.com/strandline-db/strandline/server/rules/internal/monotone"
 	"github.com/strandline-db/strandline/server/rules/internal/targets"
 )
@@ -38,14 +38,7 @@ const (
 // toleratesMissingSeries reports whether missing series can only remove alerts of a rule. They can change the value of
 // an alert, so its labels must not depend on that, or on another query.
 func toleratesMissingSeries(expr parser.Expr, templates labels.Labels) bool {
-	tolerates := monotone.Holds(expr)
-	templates.Range(func(l labels.Label) {
-		_, actions, _ := strings.Cut(strings.ToLower(l.Value), "{{")
-		if strings.Contains(actions, "value") || strings.Contains(actions, "query") {
-			tolerates = false
-		}
-	})
-	return tolerates
+	return monotone.Holds(expr) && len(alerttemplate.LabelWarnings("", templates)) == 0
 }
 
 // evaluatesPartially reports whether a rule is evaluated on the available shards after a failed Options.Sync. A rule that

@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/rules/internal/document"
+	"github.com/strandline-db/strandline/server/rules/internal/notification"
 	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -96,6 +97,8 @@ type alertPreview struct {
 	// HasSeries is false if the query returned nothing. The templates then get no labels, and the value 0.
 	HasSeries bool   `json:"has_series"`
 	Error     string `json:"error,omitempty"` // of the first template that failed, or of the scope
+	// Warnings name the labels that can change with each evaluation.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 func decodeTemplates(text string) (t alertTemplates, _ error) {
@@ -173,5 +176,11 @@ func (p *Previews) expandAlert(ctx context.Context, params routing.Params) (any,
 	if err := x.expand(labels.FromMap(templates.Annotations), sample, annotations.Add); err != nil {
 		return nil, err
 	}
-	return alertPreview{Labels: Told(own.Labels(), env.ExternalLabels()), Annotations: annotations.Labels(), HasSeries: len(series) > 0, Error: text(x.failure)}, nil
+	return alertPreview{
+		Labels:      notification.WithExternal(own.Labels(), env.ExternalLabels()),
+		Annotations: annotations.Labels(),
+		HasSeries:   len(series) > 0,
+		Error:       text(x.failure),
+		Warnings:    alerttemplate.LabelWarnings(templates.Alert, labels.FromMap(templates.Labels)),
+	}, nil
 }

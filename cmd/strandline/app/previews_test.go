@@ -29,6 +29,10 @@ func TestAlertPreview(t *testing.T) {
 	require.Contains(t, shop.get(alertPreviewPath("sum(errors)", `{"alert": "A"}`)), `"labels":{"alertname":"A","namespace":"shop"}`, "the labels that the scope adds")
 	require.Contains(t, shop.get(alertPreviewPath("typo", templates)), `"has_series":false`)
 	require.Contains(t, shop.get(alertPreviewPath("errors", `{"alert": "A", "annotations": {"a": "{{ $vlaue }}"}}`)), `"error":"error parsing template`)
+	require.NotContains(t, text, "warnings")
+	require.Contains(t, shop.get(alertPreviewPath("errors", `{"alert": "A", "labels": {"n": "{{ $value }}"}}`)), "uses $value")
+	const changing = "{name: g, rules: [{alert: A, expr: errors, labels: {n: '{{ .Value }}'}}]}"
+	require.Contains(t, shop.expect(202, "POST", "/config/v1/rules/shop", changing), "uses .Value")
 	shop.expect(400, "GET", alertPreviewPath("errors", "{"), "")
 	shop.expect(400, "GET", "/api/v1/query_coverage?query=errors&window=0s", "")
 	shop.expect(400, "GET", "/api/v1/query_coverage?query=(&window=1d", "")

@@ -67,7 +67,7 @@ func (r *Request) save(rc *fasthttp.RequestCtx, namespace string) (_ changedGrou
 	if err != nil {
 		return changedGroup{}, nil, err
 	}
-	return changedGroup{ID: id, Version: version}, append(warnings, r.warnUnnotified(g)...), nil
+	return changedGroup{ID: id, Version: version}, slices.Concat(warnings, r.warnUnnotified(g), warnChangingLabels(g)), nil
 }
 
 // earlierWebhooks returns the webhooks of those earlier versions of a group that the client could change.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline-db/strandline/server/internal/alerttemplate"
 	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/server/rules/internal/storedgroup"
 	"github.com/strandline-db/strandline/server/webhook"
@@ -72,4 +73,14 @@ func (r *Request) warnUnnotified(g *storedgroup.Group) []string {
 		}
 	}
 	return nil
+}
+
+// warnChangingLabels returns a warning for each label of an alert that can change with each evaluation.
+func warnChangingLabels(g *storedgroup.Group) (warnings []string) {
+	for _, rule := range g.Rules {
+		if rule.Alert != "" {
+			warnings = append(warnings, alerttemplate.LabelWarnings(rule.Name(), g.LabelsOf(&rule))...)
+		}
+	}
+	return warnings
 }

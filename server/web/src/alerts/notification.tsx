@@ -8,7 +8,7 @@ import { PairList } from './pairs'
 import type { StoredRule } from './stored'
 
 /** The response of /api/v1/alert_preview. */
-interface Example { labels: Labels, annotations: Labels, has_series: boolean, error?: string }
+interface Example { labels: Labels, annotations: Labels, has_series: boolean, error?: string, warnings?: string[] }
 
 /** Shows the notification that a rule would send for one series of a query, at a time or now. The server expands the templates. */
 export function NotificationExample({ rule, query, at }: { rule: StoredRule, query: string, at: number | null }): JSX.Element {
@@ -23,6 +23,7 @@ export function NotificationExample({ rule, query, at }: { rule: StoredRule, que
       <p><b>{example.labels.alertname ?? 'Unnamed alert'}</b> <Marks labels={example.labels} names={Object.keys(example.labels).filter(n => n !== 'alertname')} /></p>
       <PairList of={example.annotations} />
       {example.error && <p class="error">{example.error}</p>}
+      {example.warnings?.map(text => <p key={text} class="warning changing-label" role="status">Warning: {text}.</p>)}
       {!example.has_series && <p class="warning">The query returns no series, so <code>$labels</code> is empty and <code>$value</code> is 0 in this example.</p>}
     </>}
   </div>
