@@ -13,15 +13,19 @@ import (
 	"github.com/strandline-db/strandline/server/webhook"
 )
 
-// SelfAlertsWarning describes the consequence of Config.LacksSelfAlerts.
-const SelfAlertsWarning = "self-alerts is not set, so no alert reports an unhealthy node, failing rules or a storage outage, during which your alerts cannot start to fire; " +
-	"set self-alerts to true, or to false if another system monitors Strandline"
+// SelfScrapeWarning describes the consequence of Config.SelfAlertsLackMetrics.
+const SelfScrapeWarning = "the built-in alerts are disabled because self-scrape-interval is 0, so nobody is notified of a full disk, an unhealthy node or failing rules; " +
+	"enable self-scraping, or set self-alerts to true if your scraper sends the metrics of Strandline, or to false if another system monitors it"
 
-// LacksSelfAlerts reports whether alerts are sent to an Alertmanager, and the operator has neither enabled nor
-// explicitly disabled the alerts that report a failure of alerting.
-func (c *Config) LacksSelfAlerts() bool {
+// HasAlertReceiver reports whether a destination is configured for the built-in alerts.
+func (c *Config) HasAlertReceiver() bool {
 	_, inFile := c.alerting["alertmanagers[0]"]
-	return (len(c.Alertmanagers) > 0 || inFile) && !c.SelfAlerts && !c.IsSet("self-alerts") && !c.Isolated
+	return (len(c.Alertmanagers) > 0 || inFile) && !c.Isolated
+}
+
+// SelfAlertsLackMetrics reports whether only the lack of self-scraping keeps the built-in alerts from being enabled by default.
+func (c *Config) SelfAlertsLackMetrics() bool {
+	return c.HasAlertReceiver() && !c.IsSet("self-alerts") && c.SelfScrapeInterval == 0
 }
 
 // alerting are the settings of rules and alerts.
@@ -29,7 +33,7 @@ func alerting() []Setting {
 	return []Setting{
 		{Name: "rule-files", Type: "list", List: true, Reloadable: true, Help: "Prometheus rule files to load. The wildcards `*` and `?` are supported.", set: files(func(c *Config) *[]string { return &c.RuleFiles })},
 		{Name: "embedded-files", Type: "bool", Default: "true", Switch: true, Reloadable: true, Help: "If the data is from a Go program that embedded Strandline, keep using the rules, SLOs and dashboards of that program. Your own take precedence if they have the same name.", set: boolean(func(c *Config) *bool { return &c.EmbeddedFiles })},
-		{Name: "self-alerts", Type: "bool", Default: "false", Switch: true, Reloadable: true, Help: "Evaluate the built-in alerts for monitoring Strandline, which `strandline self-alerts` prints. If this is not set, they are enabled when an Alertmanager is configured, unless self-scrape-interval is 0 or the data keeps the old defaults in `strandline manual upgrading`. A standby sends its alerts unless this is set to false.", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
+		{Name: "self-alerts", Type: "bool", Default: "false", Switch: true, Reloadable: true, Help: "Evaluate the built-in alerts for monitoring Strandline, which `strandline self-alerts` prints. If this is not set, they are enabled when an Alertmanager is configured, unless self-scrape-interval is 0. A standby sends its alerts unless this is set to false.", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
 		{Name: "rule-interval", Type: "duration", Default: "1m", Reloadable: true, Help: "Default evaluation interval for rule groups, and default step for subqueries.", set: duration(func(c *Config) *time.Duration { return &c.RuleInterval }, false)},
 		{Name: "rule-query-offset", Type: "duration", Default: "0s", Reloadable: true, Help: "Default query offset for rule groups: how far in the past their rules are evaluated. With 0s, a group without `query_offset` waits for as long as its input has recently been late, up to a minute.", set: duration(func(c *Config) *time.Duration { return &c.RuleQueryOffset }, true)},
 		{Name: "rule-repair-window", Type: "duration", Default: "3h", Help: "Maximum age of the results of recording rules and SLOs that are recomputed automatically after late samples or missed evaluations. 0s disables the repair.", set: duration(func(c *Config) *time.Duration { return &c.RuleRepairWindow }, true)},

@@ -274,8 +274,8 @@ func (c *Config) Warnings() []string {
 	if c.RemoteWrite && len(c.remoteWrite) == 0 {
 		warnings = append(warnings, "remote-write is set, but no samples are forwarded; pass a file that has a remote_write section with config.file")
 	}
-	if c.LacksSelfAlerts() {
-		warnings = append(warnings, SelfAlertsWarning)
+	if c.SelfAlertsLackMetrics() {
+		warnings = append(warnings, SelfScrapeWarning)
 	}
 	if c.sources["object-store-backup-keep"] != 0 && c.ObjectStore.BackupKeep == 0 && c.ObjectStore.URL != "" {
 		warnings = append(warnings, "object-store: backup: keep is 0, which disables continuous backup and does not mean forever; set a duration such as 14d, or remove the setting")

@@ -186,7 +186,7 @@ func (in *instance) serve(ctx context.Context) error {
 	var pollReady <-chan time.Time
 	retired := make(chan struct{})
 	defaultsKnown := make(chan error, 1)
-	var defaultsChanged, savedFilesChanged <-chan struct{}
+	var savedFilesChanged <-chan struct{}
 	pollFiles := time.Tick(in.env.cfg.AutoReloadInterval)
 	for started := in.startup.done; ; {
 		select {
@@ -200,8 +200,6 @@ func (in *instance) serve(ctx context.Context) error {
 			defer wiring.Background(func(ctx context.Context) { in.retireIfRemoved(ctx, retired) })()
 			store := in.services.store
 			var stopWatch func()
-			defaultsChanged, stopWatch = store.watchDefaults()
-			defer stopWatch()
 			savedFilesChanged, stopWatch = wiring.WatchSavedFiles(store.db)
 			defer stopWatch()
 			in.updateEmbeddedFiles() // They may have arrived before the watch began.
@@ -212,9 +210,6 @@ func (in *instance) serve(ctx context.Context) error {
 				continue
 			}
 			warnAboutOldDefaults(in.env.log, in.services.store.db, in.settings.Config)
-			in.updateStoreDefaults()
-		case <-defaultsChanged:
-			in.updateStoreDefaults()
 		case <-savedFilesChanged:
 			in.updateEmbeddedFiles()
 		case <-retired:

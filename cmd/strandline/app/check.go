@@ -68,7 +68,7 @@ func Warnings(c *config.Config) []string {
 	if err != nil {
 		return nil
 	}
-	return append(warningsForAnyStore(loaded.Settings), loaded.Warnings...)
+	return append(loaded.Settings.Warnings(), loaded.Warnings...)
 }
 
 // checkListen returns an error if a server with these options may not listen on the address.

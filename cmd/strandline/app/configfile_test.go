@@ -82,7 +82,7 @@ func TestSectionsThatRequireASetting(t *testing.T) {
 	}
 }
 
-func TestWarningWithoutSelfAlerts(t *testing.T) {
+func TestWarningAboutSelfAlertsWithoutSelfScraping(t *testing.T) {
 	const static = "alertmanagers: http://127.0.0.1:9093\n"
 	for text, want := range map[string]bool{
 		"":                            false,
@@ -92,10 +92,11 @@ func TestWarningWithoutSelfAlerts(t *testing.T) {
 		static + "isolated: true":     false,
 		"config.file: DIR/p.yml":      true,
 	} {
-		s := loadWithFiles(t, text, "p.yml", "alerting: {alertmanagers: [{static_configs: [{targets: ['127.0.0.1:9093']}]}]}")
-		require.Equal(t, want, slices.Contains(s.Warnings(), config.SelfAlertsWarning), "the warning for %q", text)
-		started := loadWithFiles(t, fmt.Sprint("isolated: ", s.Isolated))
-		require.Equal(t, want, started.InForce(s.Config).LacksSelfAlerts(), "the notification after reloading %q", text)
+		const noSelfScraping = "self-scrape-interval: 0\n"
+		s := loadWithFiles(t, noSelfScraping+text, "p.yml", "alerting: {alertmanagers: [{static_configs: [{targets: ['127.0.0.1:9093']}]}]}")
+		require.Equal(t, want, slices.Contains(s.Warnings(), config.SelfScrapeWarning), "the warning for %q", text)
+		started := loadWithFiles(t, fmt.Sprint(noSelfScraping, "isolated: ", s.Isolated))
+		require.Equal(t, want, started.InForce(s.Config).SelfAlertsLackMetrics(), "the notification after reloading %q", text)
 	}
 }
 

@@ -56,7 +56,7 @@ func newEnvironment(c *config.Config, host Config) *environment {
 
 // logWarnings logs the settings that probably do not have the intended effect.
 func (e *environment) logWarnings(c *config.Config) {
-	for _, w := range warningsForAnyStore(c) {
+	for _, w := range c.Warnings() {
 		e.logWarning(w)
 	}
 }

@@ -17,8 +17,5 @@ func configurationProblems(env *environment) (list []condition.Problem) {
 	if env.cfg.Isolated {
 		list = append(list, condition.Isolated.Problem("Configuration: "+config.IsolatedWarning+".", loaded))
 	}
-	if env.reloads.current().LacksSelfAlerts() {
-		list = append(list, condition.SelfAlertsNotSet.Problem("Configuration: "+config.SelfAlertsWarning+".", loaded))
-	}
 	return list
 }

@@ -36,7 +36,7 @@ func pairSettings(loaded *settings, initial *config.Config, recorded engine.Rete
 	for _, name := range slices.Concat(siteSettings(), allowed) {
 		delete(values, name)
 	}
-	return digestSettings(loaded, values)
+	return digestSettings(values)
 }
 
 // applyRecordedRetention gives the retention settings that are not set the values that the store keeps using.

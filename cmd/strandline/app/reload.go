@@ -19,10 +19,8 @@ type settings struct {
 	*config.Config
 	groups     []rules.GroupSpec
 	collection *collect.Config
-	// defaultSelfAlerts are the built-in alerts if there is an Alertmanager and self-alerts is not set.
-	defaultSelfAlerts []rules.GroupSpec
-	// hasStoreDefaults means that withStoreDefaults has decided whether groups includes them.
-	hasStoreDefaults bool
+	// editedAlerts are the names of the built-in alerts that rule-files replaces.
+	editedAlerts []string
 }
 
 func loadSettings(host *Config) (*settings, error) {
@@ -52,10 +50,8 @@ func loadSettings(host *Config) (*settings, error) {
 		return nil, err
 	}
 	loaded := &settings{Config: c, groups: append(groups, hostGroups...), collection: collection}
-	if c.LacksSelfAlerts() {
-		if loaded.defaultSelfAlerts, err = rules.Own(parser, defaults); err != nil {
-			return nil, err
-		}
+	if err := loaded.applyDefaultOfSelfAlerts(); err != nil {
+		return nil, err
 	}
 	return loaded, nil
 }
@@ -102,10 +98,13 @@ func (in *instance) reload() error {
 
 // setSettings passes settings that the frontend has accepted to the services.
 func (in *instance) setSettings(next *settings) {
-	in.settings = in.withStoreDefaults(next)
-	if in.services != nil { // otherwise finishStartup applies them
-		in.services.apply(in.settings)
+	in.settings = next
+	if in.services == nil { // finishStartup applies them
+		return
 	}
+
+	in.services.apply(next)
+	next.logSelfAlerts(in.env.log)
 }
 
 // updateSettings is setSettings for a change that does not count as a reload.

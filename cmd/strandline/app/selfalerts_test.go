@@ -2,6 +2,7 @@ package app
 
 import (
 	"encoding/json"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,7 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 //tier:long
@@ -21,6 +24,8 @@ func TestExportedSelfAlertsAreNotDoubled(t *testing.T) {
 - {name: strandline, rules: [{alert: Custom, expr: up == 0}]}
 - {name: staging, rules: [{alert: StrandlineNodeDown, expr: up == 0}]}
 `
+	// Version 0.4.0 has exported all alerts in one group.
+	const outdated = "groups: [{name: strandline, rules: [{alert: StrandlineNodeDown, expr: up == 0}, {alert: StrandlineReadOnly, expr: strandline_read_only > 0}]}]"
 	for name, c := range map[string]struct {
 		file, setting     string
 		builtIn, fromFile int
@@ -30,6 +35,7 @@ func TestExportedSelfAlertsAreNotDoubled(t *testing.T) {
 		"unchanged and disabled": {file: exported, setting: "false", fromFile: all},
 		"edited":                 {file: edited, builtIn: all - 1, fromFile: 1},
 		"edited and enabled":     {file: edited, setting: "true", builtIn: all, fromFile: 1},
+		"outdated":               {file: outdated, builtIn: all - 2, fromFile: 2},
 		"unrelated":              {file: unrelated, builtIn: all, fromFile: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -61,4 +67,69 @@ func TestExportedSelfAlertsAreNotDoubled(t *testing.T) {
 			require.Equal(t, c.fromFile, counts[file])
 		})
 	}
+}
+
+//tier:long
+func TestDefaultOfSelfAlerts(t *testing.T) {
+	for name, c := range map[string]struct {
+		flags          []string
+		enabled, warns bool
+	}{
+		"new store":        {enabled: true},
+		"older store":      {flags: []string{"data", olderStore(t)}, enabled: true},
+		"disabled":         {flags: []string{"self-alerts", "false", "data", olderStore(t)}},
+		"no Alertmanager":  {flags: []string{"alertmanagers", ""}},
+		"no self-scraping": {flags: []string{"self-scrape-interval", "0"}, warns: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			flags := append([]string{"alertmanagers", silentAlertmanager(t)}, c.flags...)
+			addr, _ := runServer(t, testConfig(t, t.TempDir(), flags...))
+			f := &fixture{t: t, url: "http://" + addr}
+			contains := func(path, text string) bool {
+				_, body := f.request("GET", path, "")
+				return strings.Contains(body, text)
+			}
+			for range 2 {
+				if c.enabled {
+					f.await("/api/v1/rules", "StrandlineNodeDown")
+				} else {
+					require.False(t, contains("/api/v1/rules", "StrandlineNodeDown"))
+				}
+				require.Equal(t, c.enabled, contains("/api/v1/status/flags", `"self-alerts":"true"`))
+				require.Equal(t, c.warns, contains("/api/v1/notifications", "nobody is notified"))
+				res, _ := f.request("POST", "/-/reload", "")
+				require.Equal(t, http.StatusOK, res.StatusCode)
+			}
+		})
+	}
+}
+
+func TestNewClusterEnablesSelfAlerts(t *testing.T) {
+	addr, _ := runServer(t, testConfig(t, t.TempDir(), "alertmanagers", silentAlertmanager(t), "cluster-node", "n1", "cluster-peers", "n1="+testport.Addr(t)))
+	f := &fixture{t: t, url: "http://" + addr}
+	f.await("/api/v1/status/flags", `"self-alerts":"true"`)
+	f.await("/api/v1/rules", "StrandlineNodeDown")
+}
+
+//tier:long
+func TestStandbyPagesUnlessSelfAlertsAreDisabled(t *testing.T) {
+	t.Parallel()
+	const alert = "StrandlinePrimaryUnreachable"
+	p := newStandbyPair(t, "alertmanagers", silentAlertmanager(t), "self-scrape-interval", "0")
+	b := p.second.start()
+	b.await("/api/v1/rules", alert)
+	a := p.first.start()
+	b.await("/api/v1/status/flags", `"self-alerts":"false"`)
+	for _, s := range []*standbySide{a, b} {
+		s.await(standby.StatusPath, `"problems":[]`)
+	}
+	require.Contains(t, a.must(http.StatusOK, "GET", "/api/v1/rules", ""), `"groups":[]`)
+
+	require.NoError(t, a.stop())
+	require.NoError(t, b.stop())
+	b.start()
+	b.await("/api/v1/alerts", alert)
+
+	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+	b.await("/api/v1/rules", `"groups":[]`)
 }

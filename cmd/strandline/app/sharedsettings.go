@@ -16,11 +16,11 @@ import (
 // sharedSettings returns the values in effect of the settings that must be equal on all nodes. Those that
 // require a restart keep their initial values.
 func sharedSettings(loaded *settings, initial *config.Config) map[string]cluster.Setting {
-	return digestSettings(loaded, initial.InForce(loaded.Config).Shared(ruleFileContents(loaded.groups), loaded.collection.Jobs))
+	return digestSettings(initial.InForce(loaded.Config).Shared(ruleFileContents(loaded.groups), loaded.collection.Jobs))
 }
 
-// digestSettings replaces the contents of the values from loaded, which can have secrets, with their digests.
-func digestSettings(loaded *settings, values map[string]config.SharedValue) map[string]cluster.Setting {
+// digestSettings replaces the contents of the values, which can have secrets, with their digests.
+func digestSettings(values map[string]config.SharedValue) map[string]cluster.Setting {
 	shared := map[string]cluster.Setting{}
 	for name, v := range values {
 		s := cluster.Setting{Summary: v.Summary, Digest: digest(v.Contents), Items: map[string]string{}, EnablesLeaderTask: v.EnablesLeaderTask}
@@ -28,9 +28,6 @@ func digestSettings(loaded *settings, values map[string]config.SharedValue) map[
 			s.Items[item] = digest(contents)
 		}
 		shared[name] = s
-	}
-	if loaded.defaultSelfAlerts != nil && !loaded.hasStoreDefaults { // A node that is starting must not appear to differ.
-		delete(shared, "self-alerts")
 	}
 	return shared
 }

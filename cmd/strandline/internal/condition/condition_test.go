@@ -34,7 +34,6 @@ func needsNoPerson() map[*Condition]string {
 		RemoteWriteWithheld:  "imports are withheld by design",
 		RetentionNotSet:      "the recorded value stays in effect, so nothing changes",
 		ScrapeConfigsIgnored: "the roles of earlier releases lack the permission, and an upgrade must not page",
-		SelfAlertsNotSet:     "no built-in alert is evaluated",
 		SettingIgnored:       "an unchanged prometheus.yml has such sections during a migration",
 		TargetsScrapedTwice:  "jobs can keep different series of one endpoint",
 		TeamScopesAmbiguous:  "teams can share series on purpose",

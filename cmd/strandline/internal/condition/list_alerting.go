@@ -91,11 +91,4 @@ var (
 		summary:     "Some recorded results can be wrong or missing, because they could not be repaired after late samples or missed evaluations.",
 		remedy:      "Run the `strandline backfill` commands that the notifications in the web UI show. The alert resolves after 24 hours at the latest.",
 	})
-
-	SelfAlertsNotSet = declare(Condition{
-		name:     "StrandlineSelfAlertsNotSet",
-		severity: notice,
-		summary:  "An Alertmanager is configured, but the built-in alerts are disabled because self-alerts is not set.",
-		remedy:   "Set self-alerts to true, or to false if another system monitors this server.",
-	})
 )

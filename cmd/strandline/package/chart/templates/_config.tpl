@@ -33,7 +33,7 @@
   "object-store-tier-after" $v.objectStore.tierAfter
 }}
 {{- range $key, $value := $optional }}{{ if $value }}{{ $_ := set $c $key $value }}{{ end }}{{ end }}
-{{- if eq (toString $v.selfAlerts) "false" }}{{/* The server warns if the setting is absent. */}}
+{{- if eq (toString $v.selfAlerts) "false" }}{{/* The server enables them if the setting is absent. */}}
 {{- $_ := set $c "self-alerts" false }}
 {{- end }}
 {{- range $key, $value := $v.config }}{{ if not (kindIs "invalid" $value) }}{{ $_ := set $c $key $value }}{{ end }}{{ end }}
