@@ -13,6 +13,9 @@ type Alert struct {
 	StartsAt     time.Time     `json:"startsAt,omitzero"`
 	EndsAt       time.Time     `json:"endsAt,omitzero"`
 	GeneratorURL string        `json:"generatorURL,omitempty"`
+	// ActiveAt and Value are only for webhooks.
+	ActiveAt time.Time `json:"-"`
+	Value    float64   `json:"-"`
 	// Owner identifies the author of an untrusted rule, whose alerts count against Options.QueueBytes. It is not sent.
 	// A NUL byte and a tenant can follow a team.
 	Owner string `json:"-"`

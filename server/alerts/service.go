@@ -186,6 +186,12 @@ func (s *Service) Close() error {
 	return nil
 }
 
+// Dispatcher returns the dispatcher that delivers the messages.
+func (s *Service) Dispatcher() *webhook.Dispatcher { return s.hooks }
+
+// HasSubscriptions reports whether any team has a subscription.
+func (s *Service) HasSubscriptions() bool { return len(s.o.Store.Records(prefixAll)) > 0 }
+
 func (s *Service) leads() bool { return s.o.Assignment.Grant() != 0 }
 
 func decode(rec *model.Record) (*Subscription, error) {

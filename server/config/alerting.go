@@ -1,8 +1,11 @@
 package config
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
+	"net/url"
 	"strings"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/server/webhook"
 )
 
@@ -20,7 +24,7 @@ const SelfScrapeWarning = "the built-in alerts are disabled because self-scrape-
 // HasAlertReceiver reports whether a destination is configured for the built-in alerts.
 func (c *Config) HasAlertReceiver() bool {
 	_, inFile := c.alerting["alertmanagers[0]"]
-	return (len(c.Alertmanagers) > 0 || inFile) && !c.Isolated
+	return (len(c.Alertmanagers) > 0 || inFile || c.AlertWebhook.URL != "") && !c.Isolated
 }
 
 // SelfAlertsLackMetrics reports whether only the lack of self-scraping keeps the built-in alerts from being enabled by default.
@@ -28,12 +32,53 @@ func (c *Config) SelfAlertsLackMetrics() bool {
 	return c.HasAlertReceiver() && !c.IsSet("self-alerts") && c.SelfScrapeInterval == 0
 }
 
+// loadAlertWebhook validates the URL of alert-webhook, and reads its secret.
+func (c *Config) loadAlertWebhook() (err error) {
+	if c.AlertWebhook.URL == "" {
+		if c.alertWebhookSecretFile != "" {
+			return fmt.Errorf("alert-webhook-secret-file: %w: requires alert-webhook", ErrBadValue)
+		}
+		return nil
+	}
+	policy := webhook.Policy{Allow: c.WebhookAllow}
+	if _, err := policy.Check(c.AlertWebhook.URL); err != nil {
+		return fmt.Errorf("alert-webhook: %w: %w", ErrBadValue, err)
+	}
+	if c.alertWebhookSecretFile == "" {
+		return nil
+	}
+
+	c.AlertWebhook.Secret, err = textfile.Secret(c.alertWebhookSecretFile)
+	if err == nil && c.AlertWebhook.Secret == "" {
+		err = errors.New("the file is empty")
+	}
+	if err = cmp.Or(err, webhook.CheckSecret(c.AlertWebhook.Secret)); err != nil {
+		return fmt.Errorf("alert-webhook-secret-file: %w: %w", ErrBadValue, err)
+	}
+	return nil
+}
+
+// alertWebhookOrigin returns the scheme, host and port of alert-webhook, or "". Its path is often a credential.
+func (c *Config) alertWebhookOrigin() string {
+	u, err := url.Parse(c.AlertWebhook.URL)
+	if err != nil || u.Host == "" {
+		return ""
+	}
+	return webhook.Origin(u)
+}
+
+func (c *Config) sharedAlertWebhook() SharedValue {
+	v := sharedScalar(c.alertWebhookOrigin())
+	v.Contents = c.AlertWebhook.URL
+	return v
+}
+
 // alerting are the settings of rules and alerts.
 func alerting() []Setting {
 	return []Setting{
 		{Name: "rule-files", Type: "list", List: true, Reloadable: true, Help: "Prometheus rule files to load. The wildcards `*` and `?` are supported.", set: files(func(c *Config) *[]string { return &c.RuleFiles })},
 		{Name: "embedded-files", Type: "bool", Default: "true", Switch: true, Reloadable: true, Help: "If the data is from a Go program that embedded Strandline, keep using the rules, SLOs and dashboards of that program. Your own take precedence if they have the same name.", set: boolean(func(c *Config) *bool { return &c.EmbeddedFiles })},
-		{Name: "self-alerts", Type: "bool", Default: "false", Switch: true, Reloadable: true, Help: "Evaluate the built-in alerts for monitoring Strandline, which `strandline self-alerts` prints. If this is not set, they are enabled when an Alertmanager is configured, unless self-scrape-interval is 0. A standby sends its alerts unless this is set to false.", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
+		{Name: "self-alerts", Type: "bool", Default: "false", Switch: true, Reloadable: true, Help: "Evaluate the built-in alerts for monitoring Strandline, which `strandline self-alerts` prints. If this is not set, they are enabled when an Alertmanager or alert-webhook is configured, unless self-scrape-interval is 0. A standby sends its alerts unless this is set to false.", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
 		{Name: "rule-interval", Type: "duration", Default: "1m", Reloadable: true, Help: "Default evaluation interval for rule groups, and default step for subqueries.", set: duration(func(c *Config) *time.Duration { return &c.RuleInterval }, false)},
 		{Name: "rule-query-offset", Type: "duration", Default: "0s", Reloadable: true, Help: "Default query offset for rule groups: how far in the past their rules are evaluated. With 0s, a group without `query_offset` waits for as long as its input has recently been late, up to a minute.", set: duration(func(c *Config) *time.Duration { return &c.RuleQueryOffset }, true)},
 		{Name: "rule-repair-window", Type: "duration", Default: "3h", Help: "Maximum age of the results of recording rules and SLOs that are recomputed automatically after late samples or missed evaluations. 0s disables the repair.", set: duration(func(c *Config) *time.Duration { return &c.RuleRepairWindow }, true)},
@@ -43,6 +88,8 @@ func alerting() []Setting {
 		{Name: "alertmanagers", Type: "list", List: true, Reloadable: true, Help: "Alertmanager URLs. Each Alertmanager receives the alerts of all rules and SLOs. To discover Alertmanagers, use config.file.", set: texts(func(c *Config) *[]string { return &c.Alertmanagers }, alertmanager.CheckURL)},
 		{Name: "alertmanager-user", Type: "string", Reloadable: true, Help: "User name for basic authentication with the URLs in alertmanagers.", set: text(func(c *Config) *string { return &c.AlertmanagerUser }, true)},
 		{Name: "alertmanager-password-file", Type: "path", Reloadable: true, Help: "File that contains the password for alertmanager-user. It is read for every request.", set: file(func(c *Config) *string { return &c.AlertmanagerPasswordFile }, true)},
+		{Name: "alert-webhook", Type: "url", Reloadable: true, Help: "URL of a webhook that receives the built-in alerts and the alerts of SLOs without a team, also while the disk is full or the cluster has no quorum. A private address must be in webhook-allow.", set: text(func(c *Config) *string { return &c.AlertWebhook.URL }, true)},
+		{Name: "alert-webhook-secret-file", Type: "path", Reloadable: true, Help: "File with the secret that signs the messages to alert-webhook, 16 to 256 bytes long.", set: file(func(c *Config) *string { return &c.alertWebhookSecretFile }, true)},
 		{Name: "alert-resend-delay", Type: "duration", Default: "1m", Help: "Minimum time before a firing alert is sent to Alertmanager again.", set: duration(func(c *Config) *time.Duration { return &c.AlertResendDelay }, false)},
 		{Name: "alert-outage-tolerance", Type: "duration", Default: "1h", Help: "Maximum server downtime after which the state of alerts is still restored, and maximum duration for which alerts keep firing during an outage of the storage.", set: duration(func(c *Config) *time.Duration { return &c.AlertOutageTolerance }, false)},
 		{Name: "alert-grace-period", Type: "duration", Default: "10m", Help: "Maximum time for which an alert keeps its state while a target that it depends on is silent, or while its samples are missing after an outage.", set: duration(func(c *Config) *time.Duration { return &c.AlertGracePeriod }, false)},

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/redact"
 	"github.com/strandline-db/strandline/server/slo"
+	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -100,6 +101,7 @@ type Config struct {
 	RuleInterval, RuleQueryOffset, AlertResendDelay         time.Duration
 	AlertMaxSubscriptions                                   int
 	WebhookAllow                                            []netip.Prefix
+	AlertWebhook                                            webhook.Target
 	RuleRepairWindow                                        time.Duration
 	AlertOutageTolerance, AlertGracePeriod                  time.Duration
 
@@ -138,7 +140,8 @@ type Config struct {
 	tokenEntries   []tokenEntry      // the source of Tokens
 	providerFiles  []string          // whose contents are in OIDCProviders
 
-	hasFileSettings bool
+	alertWebhookSecretFile string // whose contents are in AlertWebhook
+	hasFileSettings        bool
 }
 
 // source is where a setting was given.
@@ -177,7 +180,7 @@ func Load(file []byte, flags map[string]string) (*Config, error) {
 	}
 	c.unknownFlags = slices.Sorted(maps.Keys(unknown))
 	if len(errs) == 0 {
-		errs = append(c.relations(), c.loadStandby())
+		errs = append(c.relations(), c.loadStandby(), c.loadAlertWebhook())
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -241,8 +244,15 @@ func (c *Config) FileIsEmpty() bool { return !c.hasFileSettings }
 // Values returns every setting as it was written, by name, without users and tokens.
 func (c *Config) Values() map[string]string { return maps.Clone(c.values) }
 
-// Files returns the patterns of the rule files, and the paths of the files that oidc-providers was loaded from.
-func (c *Config) Files() []string { return slices.Concat(c.RuleFiles, c.providerFiles) }
+// Files returns the patterns of the rule files, and the paths of the files that oidc-providers and the secret of alert-webhook
+// were loaded from.
+func (c *Config) Files() []string {
+	files := slices.Concat(c.RuleFiles, c.providerFiles)
+	if c.alertWebhookSecretFile != "" {
+		files = append(files, c.alertWebhookSecretFile)
+	}
+	return files
+}
 
 // MapURLs returns a copy of c whose Values and YAML report the result of f for each URL setting.
 func (c *Config) MapURLs(f func(string) string) *Config {
@@ -257,7 +267,9 @@ func (c *Config) MapURLs(f func(string) string) *Config {
 }
 
 // Redacted returns a copy of c whose Values and YAML hide the credentials in URLs.
-func (c *Config) Redacted() *Config { return c.MapURLs(redact.Value) }
+func (c *Config) Redacted() *Config {
+	return c.MapURLs(redact.Value).WithValues(map[string]string{"alert-webhook": c.alertWebhookOrigin()})
+}
 
 // Warnings returns the valid settings that probably do not have the intended effect.
 func (c *Config) Warnings() []string {
@@ -304,27 +316,43 @@ func (c *Config) YAML() string {
 
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 
-// InForce returns the settings after a reload: those of now that take effect by it, and the
-// others as they are in c.
+// InForce returns the settings in effect after a reload: the reloadable ones of now, and the others of c.
 func (c *Config) InForce(now *Config) *Config {
 	out := *c
-	out.values, out.sources = maps.Clone(c.values), maps.Clone(c.sources)
-	out.Users, out.Tokens, out.Objectives, out.SeriesLimits = now.Users, now.Tokens, now.Objectives, now.SeriesLimits
-	out.RetentionRules, out.WriteRelabelConfigs, out.TenantLimits = now.RetentionRules, now.WriteRelabelConfigs, now.TenantLimits
+	out.values = maps.Clone(c.values)
+	out.sources = maps.Clone(c.sources)
+
+	// These settings exist only in the file.
+	out.Users = now.Users
+	out.Tokens = now.Tokens
+	out.Objectives = now.Objectives
+	out.SeriesLimits = now.SeriesLimits
+	out.RetentionRules = now.RetentionRules
+	out.WriteRelabelConfigs = now.WriteRelabelConfigs
+	out.TenantLimits = now.TenantLimits
 	out.Teams = now.Teams
 	out.tokenEntries = now.tokenEntries
 	out.providerFiles = now.providerFiles
 	out.OTLP = now.OTLP
-	out.OIDCProviders, out.ClientCertificates = now.OIDCProviders, now.ClientCertificates
+	out.OIDCProviders = now.OIDCProviders
+	out.ClientCertificates = now.ClientCertificates
+
 	for _, s := range Settings() {
 		if s.Reloadable && !s.FileOnly {
 			_ = s.set(&out, now.values[s.Name]) // it was read before
-			out.values[s.Name], out.sources[s.Name] = now.values[s.Name], now.sources[s.Name]
+			out.values[s.Name] = now.values[s.Name]
+			out.sources[s.Name] = now.sources[s.Name]
 		}
 	}
+
 	// Labels and paths from config.file can contain commas, so they cannot be parsed from their text.
-	out.RuleFiles, out.ExternalLabels, out.alerting, out.ignored = now.RuleFiles, now.ExternalLabels, now.alerting, now.ignored
+	out.RuleFiles = now.RuleFiles
+	out.ExternalLabels = now.ExternalLabels
+	out.alerting = now.alerting
+	out.ignored = now.ignored
 	out.remoteWrite = now.remoteWrite
+
+	out.AlertWebhook = now.AlertWebhook // with the secret from its file
 	return &out
 }
 

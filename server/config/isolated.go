@@ -18,6 +18,7 @@ func (c *Config) isolate() {
 	c.Kafka.Topics = nil
 	c.RuleFiles = nil
 	c.Alertmanagers = nil
+	c.AlertWebhook.URL = ""
 	c.ObjectStore = ObjectStore{}
 	c.BackupSchedule = ""
 }

@@ -116,6 +116,7 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"alertmanagers":           leaderTask(c.sharedAlertmanagers(), len(c.Alertmanagers) > 0),
 		"config.file":             leaderTask(sharedItems(c.alerting, "alerting block"), len(c.alerting) > 0),
 		"alertmanager-user":       sharedScalar(c.AlertmanagerUser),
+		"alert-webhook":           c.sharedAlertWebhook(),
 		"alert-resend-delay":      sharedDuration(c.AlertResendDelay),
 		"alert-outage-tolerance":  sharedDuration(c.AlertOutageTolerance),
 		"alert-grace-period":      sharedDuration(c.AlertGracePeriod),

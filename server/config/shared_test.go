@@ -23,7 +23,7 @@ func perNodeSettings() map[string]string {
 		"how files are watched":            "config.auto-reload config.auto-reload-interval",
 		"diagnostics":                      "log-level traces-url traces-ratio standby-allowed-differences",
 		"how the node connects to a service": `standby-token-file standby-tls-ca
-			alertmanager-password-file kafka-tls kafka-tls-ca kafka-tls-cert kafka-tls-key kafka-sasl-mechanism
+			alert-webhook-secret-file alertmanager-password-file kafka-tls kafka-tls-ca kafka-tls-cert kafka-tls-key kafka-sasl-mechanism
 			kafka-sasl-user kafka-sasl-password-file object-store-endpoint object-store-region object-store-addressing-style
 			object-store-instance-credentials kubernetes-kubeconfig kubernetes-kubelet-insecure-tls`,
 		"resources and timeouts": `max-connections auto-gomemlimit-ratio auto-gomaxprocs write-relabel-cache-bytes flush-interval head-bytes series-idle-after
@@ -122,6 +122,7 @@ func TestSharedValues(t *testing.T) {
 		"standby-at":              {"http://a", "http://a/", "http://b", "http://a", ""},
 		"standby-of":              {"http://a", "http://a/", "http://b", "http://a", ""},
 		"alertmanager-user":       {"a", "'a'", "b", "a", "alertmanager-password-file: f\n"},
+		"alert-webhook":           {"https://a/secret", "'https://a/secret'", "https://a/other", "https://a:443", ""},
 		"alert-resend-delay":      {"60s", "1m", "2m", "1m", ""},
 		"alert-outage-tolerance":  {"60s", "1m", "2m", "1m", ""},
 		"alert-grace-period":      {"60s", "1m", "2m", "1m", ""},

@@ -24,7 +24,7 @@ func (g liveGroup) snapshot(saved time.Time) backfill.Group {
 	out := backfill.Group{
 		Name:     g.spec.Name,
 		File:     g.spec.File,
-		SLO:      g.spec.File == SLOFile && (origin == nil || origin.Kind != groupKind), // A namespace can also have that name.
+		SLO:      g.spec.isSLO(),
 		Interval: g.spec.Interval,
 		Offset:   g.spec.Offset,
 		Access:   g.access,

@@ -39,6 +39,7 @@ type Document struct {
 	Saved   int64  // Unix time
 	SavedBy string // empty without authentication
 	Text    []byte
+	Webhook *Webhook // of all its alerts, with its URL and secret; nil for a rule group
 	Groups  []GroupSpec
 	Err     error // why it has no groups on this node
 
@@ -54,6 +55,7 @@ func documentOf(r *document.Record) *Document {
 		Saved:   r.Saved,
 		SavedBy: r.SavedBy,
 		Text:    r.Text,
+		Webhook: r.Webhook,
 		Err:     r.Err,
 		record:  r,
 	}
@@ -81,6 +83,8 @@ type CatalogOptions struct {
 	CheckRelease func(context.Context) error
 	// EnableWebhooks is CheckRelease for a group that has a webhook.
 	EnableWebhooks func(context.Context) error
+	// CheckDocumentWebhooks returns an error while a node would discard the messages of a Document.Webhook.
+	CheckDocumentWebhooks func(context.Context) error
 	// SetOwners receives the owners of the documents before their groups change; see auth.Authenticator.SetStoredOwners.
 	SetOwners func([]*auth.Owner)
 	// WebhookPolicy has the destinations that the webhooks of rules may have. Audit receives the attempts to set another.
@@ -116,7 +120,7 @@ func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
 	o.Kinds = append(slices.Clip(o.Kinds), Kind{Name: groupKind, Groups: func(d *Document, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
 		return storedgroup.Parse(d.ID, d.Text, p)
 	}})
-	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckRelease, &o.EnableWebhooks} {
+	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckRelease, &o.EnableWebhooks, &o.CheckDocumentWebhooks} {
 		if *f == nil {
 			*f = func(context.Context) error { return nil }
 		}
@@ -335,7 +339,7 @@ func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]G
 			}
 		}
 		if len(d.webhooks) > 0 {
-			groups[i].setWebhooks(storedgroup.Unmarshal(d.ID, d.Text))
+			groups[i].setWebhooks(d)
 		}
 	}
 	return groups, nil

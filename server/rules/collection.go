@@ -2,6 +2,7 @@ package rules
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/server/rules/internal/document"
+	"github.com/strandline-db/strandline/server/rules/internal/storedgroup"
+	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -109,19 +112,34 @@ func (c *Collection) ReadVersion(id, version string) (*Document, error) {
 }
 
 // Save validates and stores a document. Unless version is empty, it must be the current version, or "0" if the
-// document does not exist.
-func (c *Collection) Save(id, version string, text []byte) (*Document, error) {
-	return c.save(id, version, text, false)
+// document does not exist. requested is the webhook for all its alerts. nil keeps the current one, and an empty one removes it.
+func (c *Collection) Save(id, version string, text []byte, requested *Webhook) (*Document, error) {
+	var previous *Webhook
+	if d, err := c.Get(id); err == nil {
+		previous = d.Webhook
+	}
+
+	hook, err := storedgroup.ResolveWebhook(requested, previous, &c.c.o.WebhookPolicy)
+	if errors.Is(err, webhook.ErrForbiddenAddress) {
+		c.c.o.Audit.WarnContext(c.request, "denied", "kind", c.kind, "id", id, "err", err)
+	}
+	if err == nil && hook != nil && previous == nil {
+		err = withTimeout(c.c.o.CheckDocumentWebhooks)
+	}
+	if err != nil {
+		return nil, document.Invalid(err)
+	}
+	return c.save(id, version, text, hook, false)
 }
 
 // save implements Save. sameExpressions means that the change only pauses rules or edits their other fields.
-func (c *Collection) save(id, version string, text []byte, sameExpressions bool) (*Document, error) {
+func (c *Collection) save(id, version string, text []byte, hook *Webhook, sameExpressions bool) (*Document, error) {
 	origin, err := c.nextOrigin(id, sameExpressions)
 	if err != nil {
 		return nil, err
 	}
 
-	d := &Document{Origin: *origin, Saved: time.Now().Unix(), SavedBy: auth.Of(c.request).Name, Text: text}
+	d := &Document{Origin: *origin, Saved: time.Now().Unix(), SavedBy: auth.Of(c.request).Name, Text: text, Webhook: hook}
 	d.webhooks = webhooksOf(d)
 	value, err := c.encode(d)
 	if err != nil {
@@ -228,7 +246,7 @@ func (c *Collection) encode(d *Document) (value []byte, err error) {
 	}
 
 	d.Owner = d.Owner.ExemptOnly(unchangedRules(d, c.withKey(d.key())))
-	return document.Encode(d.Owner, d.SavedBy, d.Text)
+	return document.Encode(d.Owner, d.SavedBy, d.Webhook, d.Text)
 }
 
 // checkQuota returns an error if saving d would increase the usage of its owner beyond a limit.

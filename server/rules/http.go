@@ -426,6 +426,12 @@ func (f *filter) alertingRule(r *rule, o outcome, suspended bool) alertingJSON {
 
 // webhookOf returns nil if a rule has no webhook.
 func (f *filter) webhookOf(g *group, r *rule) *webhookJSON {
+	if relay := g.relayOf(r.spec); relay != nil {
+		if origin, backlog := relay.Status(); origin != "" {
+			return &webhookJSON{Target: origin, Queued: backlog.Messages, LastError: backlog.LastError}
+		}
+	}
+
 	if r.outbox == nil {
 		return nil
 	}

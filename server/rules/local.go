@@ -27,7 +27,7 @@ func localOptions(shared *Options, s *GroupSpec) *Options {
 	}
 	o := &Options{
 		Query:    selfquery.New(shared.Gatherer, shared.Target, queries).Query,
-		Appender: localAppender{shared}, Notifier: shared.Notifier,
+		Appender: localAppender{shared}, Notifier: shared.Notifier, Relay: shared.Relay,
 		ExternalURL: shared.ExternalURL, ExternalLabels: shared.ExternalLabels,
 		ResendDelay: min(shared.ResendDelay, localResendDelay), OutageTolerance: shared.OutageTolerance,
 		Clock: shared.Clock, Logger: shared.Logger,

@@ -97,7 +97,7 @@ func (n notifyingRule) Entries() []alertstate.Entry { return n.rule.alerts.entri
 // Header implements notification.Rule.
 func (n notifyingRule) Header() notification.Header {
 	spec := n.rule.spec
-	header := notification.Header{Labels: spec.Labels, Timing: spec.timing()}
+	header := notification.Header{Labels: spec.Labels, Timing: spec.timing(), Copy: n.group.relayOf(spec)}
 
 	expr := spec.Query
 	if n.rule.charge != nil {

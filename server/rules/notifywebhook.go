@@ -2,6 +2,7 @@ package rules
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/strandline-db/strandline/server/internal/outbox"
@@ -11,6 +12,18 @@ import (
 
 // maxHeaderText is the maximum size of a rule's expression and of its link in a webhook message. Longer ones are omitted.
 const maxHeaderText = 8 << 10
+
+// relayOf returns Options.Relay if it receives the alerts of a rule. It recognizes the built-in alerts by their names, because
+// copies in rule files can replace them. The alerts of teams and tenants never reach it.
+func (g *group) relayOf(s *Spec) Relay {
+	origin := g.spec.Origin
+	isBuiltIn := !g.spec.untrusted && strings.HasPrefix(s.Name, "Strandline")
+	isOperatorSLO := g.spec.isSLO() && s.webhook.ID == "" && (origin == nil || origin.Team == "" && origin.tenant == "")
+	if isBuiltIn || isOperatorSLO {
+		return g.o.Relay
+	}
+	return nil
+}
 
 // newOutbox returns the outbox of a rule of the group, or nil if the rule has no webhook.
 func (g *group) newOutbox(s *Spec) *outbox.Outbox {

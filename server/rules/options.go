@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -24,6 +25,13 @@ import (
 // Notifier receives the alerts to send. Send is called concurrently and does not block.
 type Notifier interface {
 	Send([]alertmanager.Alert)
+}
+
+// Relay is the operator's webhook. Its methods are called concurrently and do not block.
+type Relay interface {
+	Notifier
+	// Status returns the origin of its URL, or "" if none is configured, and the undelivered messages.
+	Status() (origin string, backlog webhook.Backlog)
 }
 
 // Leadership reports whether this node may evaluate rules and send alerts. Both
@@ -57,6 +65,7 @@ type Options struct {
 	Queryable storage.Queryable // required: the storage of Query
 	Appender  Appender          // required
 	Notifier  Notifier          // nil: alerts are not sent
+	Relay     Relay             // also receives the built-in alerts and those of the operator's SLOs; can be nil
 	Store     Store             // nil: only the start times of alerts outlast a restart
 	// Budget, if set, is charged for the output of a rule until it is stored. It must be the budget of Query.
 	Budget *budget.Budget

@@ -48,7 +48,7 @@ func (g rulerGroups) Get(id string) (*ruler.Document, error) {
 }
 
 func (g rulerGroups) Save(id, version string, text []byte, sameExpressions bool) (string, error) {
-	d, err := g.save(id, version, text, sameExpressions)
+	d, err := g.save(id, version, text, nil, sameExpressions)
 	if err != nil {
 		return "", err
 	}

@@ -79,6 +79,11 @@ func (g *GroupSpec) Key() string {
 	return g.File + ";" + g.Name
 }
 
+// isSLO reports whether the group was generated for an SLO. A namespace of the ruler API can also have the name SLOFile.
+func (g *GroupSpec) isSLO() bool {
+	return g.File == SLOFile && (g.Origin == nil || g.Origin.Kind != groupKind)
+}
+
 func (g *GroupSpec) equal(o *GroupSpec) bool {
 	if g.Key() != o.Key() || g.File != o.File || g.Origin.owner() != o.Origin.owner() || text(g.invalid) != text(o.invalid) ||
 		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || g.within.String() != o.within.String() || len(g.Rules) != len(o.Rules) ||

@@ -139,7 +139,7 @@ func (w *viewWorld) save(author viewer, team, kind, name, expr string) {
 	rc.QueryArgs().Set("team", team)
 	collection, err := w.previews.Catalog.For(rc, groupKind)
 	require.NoError(w, err)
-	_, err = collection.Save("ns/"+name, "", fmt.Appendf(nil, `{"name":%q,"rules":[{%q:%[1]q,"expr":%[3]q}]}`, name, kind, expr))
+	_, err = collection.Save("ns/"+name, "", fmt.Appendf(nil, `{"name":%q,"rules":[{%q:%[1]q,"expr":%[3]q}]}`, name, kind, expr), nil)
 	require.NoError(w, err)
 	w.previews.Catalog.current() // instead of Catalog.Run
 }

@@ -50,7 +50,7 @@ func (a *API) serveStored(rc *fasthttp.RequestCtx) (*storedSLO, error) {
 	switch {
 	case rc.IsPut():
 		if warnings, err = a.checkSave(rc, collection, name, d); err == nil {
-			d, err = collection.Save(id, version, rc.PostBody())
+			d, err = save(collection, id, version, rc.PostBody())
 		}
 	case err != nil:
 		err = &query.Error{Kind: query.NotFound, Err: errors.New("no stored SLO has this name; SLOs from the configuration file are read-only")}
@@ -61,7 +61,19 @@ func (a *API) serveStored(rc *fasthttp.RequestCtx) (*storedSLO, error) {
 		return nil, err
 	}
 	def, _ := decodeDefinition(d.Text) // the status reports an invalid document
+	if d.Webhook != nil {
+		def.Webhook = new(d.Webhook.Redacted())
+	}
 	return &storedSLO{Name: name, Tenant: d.Listed().Tenant, Version: d.Version, Definition: def, Warnings: warnings}, nil
+}
+
+// save stores the body of a request.
+func save(collection *rules.Collection, id, version string, body []byte) (*rules.Document, error) {
+	text, webhook, err := splitWebhook(body)
+	if err != nil {
+		return nil, invalid(err)
+	}
+	return collection.Save(id, version, text, webhook)
 }
 
 // checkSave validates the body of a request that replaces the current document, which is nil for a new SLO.

@@ -36,6 +36,24 @@ type definition struct {
 	Total      string            `json:"total,omitempty"`
 	ErrorRatio string            `json:"error_ratio,omitempty"`
 	Labels     map[string]string `json:"labels,omitempty"`
+	// Webhook is not part of the stored JSON. A response has only its redacted form.
+	Webhook *rules.Webhook `json:"webhook,omitempty"`
+}
+
+// splitWebhook returns the JSON of a request without its webhook, and that webhook or nil.
+func splitWebhook(body []byte) (text []byte, _ *rules.Webhook, _ error) {
+	d, err := decodeDefinition(body)
+	if err != nil {
+		return nil, nil, err
+	}
+	requested := d.Webhook
+	d.Webhook = nil
+
+	var encoded bytes.Buffer
+	encoder := json.NewEncoder(&encoded)
+	encoder.SetEscapeHTML(false) // Escaped comparison operators could exceed maxDefinitionSize.
+	err = encoder.Encode(d)
+	return bytes.TrimSpace(encoded.Bytes()), requested, err
 }
 
 // Kind returns the kind of the documents of stored SLOs, for rules.CatalogOptions.Kinds.

@@ -68,7 +68,7 @@ func TestConfiguredSLOSuspendsStoredOne(t *testing.T) {
 	catalog := f.openCatalog(t)
 	collection, err := catalog.For(&fasthttp.RequestCtx{}, slo.Kind().Name)
 	require.NoError(t, err)
-	_, err = collection.Save("a", "", []byte(`{"target":99,"good":"a","total":"b","labels":{"env":"prod"}}`))
+	_, err = collection.Save("a", "", []byte(`{"target":99,"good":"a","total":"b","labels":{"env":"prod"}}`), nil)
 	require.NoError(t, err)
 
 	for _, c := range []struct {
@@ -147,4 +147,41 @@ func FuzzStoredSLO(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestWebhookOfStoredSLO(t *testing.T) {
+	f := newFixture(t)
+	catalog := f.openCatalog(t)
+	catalog.SetConfigured(nil)
+	put := func(webhook string) (int, string) {
+		var rc fasthttp.RequestCtx
+		rc.Request.Header.SetMethod("PUT")
+		rc.Request.SetRequestURI("/api/v1/slo/a")
+		rc.Request.SetBodyString(`{"target":99,"good":"a","total":"b"` + webhook + `}`)
+		require.True(t, f.api.Handle(&rc))
+		return rc.Response.StatusCode(), string(rc.Response.Body())
+	}
+	stored := func() *rules.Document { return catalog.Documents(slo.Kind().Name)[0] }
+
+	_, response := put(`,"webhook":{"url":"https://hooks.example/token","secret":"at least 16 bytes"}`)
+	require.Contains(t, response, `"target":"https://hooks.example:443","signed":true`)
+	require.NotContains(t, response, "token")
+	require.NotContains(t, response, "16 bytes")
+	require.JSONEq(t, `{"target":99,"good":"a","total":"b"}`, string(stored().Text), "version 0.8.0 rejects other fields")
+
+	first := *stored().Webhook
+	for _, same := range []string{"", `,"webhook":{"id":"` + first.ID + `"}`, `,"webhook":{"url":"https://hooks.example/token","secret":"at least 16 bytes"}`} {
+		status, _ := put(same)
+		require.Equal(t, 200, status, same)
+		require.Equal(t, first, *stored().Webhook, same)
+	}
+	for _, invalid := range []string{`{"url":"http://127.0.0.1/"}`, `{"url":"https://hooks.example/","secret":"short"}`, `{"id":"rule-other"}`} {
+		status, _ := put(`,"webhook":` + invalid)
+		require.Equal(t, 400, status, invalid)
+	}
+
+	put(`,"webhook":{"url":"https://hooks.example/other"}`)
+	require.NotEqual(t, first.ID, stored().Webhook.ID)
+	put(`,"webhook":{}`)
+	require.Nil(t, stored().Webhook)
 }

@@ -41,19 +41,25 @@ type lane struct {
 }
 
 // New returns a Dispatcher that delivers nothing until Start.
-func New(o *Options) (*Dispatcher, error) {
-	d := &Dispatcher{}
-	if o != nil {
-		d.o = *o
+func New(opts *Options) (*Dispatcher, error) {
+	var o Options
+	if opts != nil {
+		o = *opts
 	}
-	d.o.EnsureDefaults()
-	if err := d.o.Validate(); err != nil {
+	o.EnsureDefaults()
+	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	var err error
-	if d.metrics, err = newMetrics(&d.o); err != nil {
+
+	m, err := newMetrics(&o)
+	if err != nil {
 		return nil, err
 	}
+	return newDispatcher(o, m), nil
+}
+
+func newDispatcher(o Options, m *metrics) *Dispatcher {
+	d := &Dispatcher{o: o, metrics: m}
 	d.client = newClient(&d.o)
 	d.circuits.o = &d.o
 	d.circuits.mu.by = map[string]*circuit{}
@@ -61,7 +67,7 @@ func New(o *Options) (*Dispatcher, error) {
 	d.failing = make(chan struct{}, max(d.o.MaxParallel/2, 1))
 	d.mu.lanes = map[string]*lane{}
 	d.mu.hosts = map[string]*host{}
-	return d, nil
+	return d
 }
 
 // Policy returns which targets are permitted.

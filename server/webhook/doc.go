@@ -7,6 +7,8 @@
 // the target responds with 2xx, so delivery is at least once, even across restarts. FORMAT.md
 // describes the records, and cmd/strandline/manual/webhooks.md describes headers, body and retries.
 //
+// A LocalQueue delivers messages from memory in the same way, for the alerts that report a failure of the Store.
+//
 // Because users choose the destination, connections are restricted:
 //
 //  1. Only http and https URLs without credentials are allowed.

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -9,6 +10,7 @@ import (
 type metrics struct {
 	delivered, failed prometheus.Counter
 	dropped           *prometheus.CounterVec
+	local             atomic.Pointer[memoryStore] // of the LocalQueue; nil if there is none
 }
 
 func newMetrics(o *Options) (*metrics, error) {
@@ -20,7 +22,13 @@ func newMetrics(o *Options) (*metrics, error) {
 	}
 	lag := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_webhook_lag_seconds",
 		Help: "Age in seconds of the oldest webhook message that has not been delivered. All nodes of a cluster report it."},
-		func() float64 { return oldestAge(o.Store, o.Clock.Now()).Seconds() })
+		func() float64 {
+			age := oldestAge(o.Store, o.Clock.Now())
+			if local := m.local.Load(); local != nil {
+				age = max(age, oldestAge(local, o.Clock.Now()))
+			}
+			return age.Seconds()
+		})
 	if o.Registerer == nil {
 		return m, nil
 	}

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/alerts"
@@ -58,7 +60,8 @@ func loadRules(c *config.Config) ([]rules.GroupSpec, error) {
 type ruleFeature struct {
 	featureDefaults
 	calls         []httpjson.CallHandler
-	subscriptions *activeAssignment // set by extendAlerts
+	subscriptions *activeAssignment          // set by extendAlerts
+	problems      func() []condition.Problem // set by start
 }
 
 // extendRules is wiring.Extensions.Rules.
@@ -108,8 +111,17 @@ func (s *services) extendRules(o *rules.Options) (err error) {
 func (s *services) extendCatalog(o *rules.CatalogOptions) {
 	o.TenantLabel = s.env.cfg.TenantLabel
 	o.WebhookPolicy = webhook.Policy{Allow: s.env.cfg.WebhookAllow}
-	if s.store.cluster != nil {
-		o.Sync = assignCluster{s.store.cluster}.SyncMetadata
+	node := s.store.cluster
+	if node == nil {
+		return
+	}
+
+	o.Sync = assignCluster{node}.SyncMetadata
+	o.CheckDocumentWebhooks = func(context.Context) error {
+		if _, hasOlderNode := node.PushGroupSupport(); hasOlderNode { // Both features are from version 0.9.0.
+			return errors.New("an SLO cannot have a webhook until all nodes run version 0.9.0 or later; finish the upgrade first")
+		}
+		return nil
 	}
 }
 
@@ -134,6 +146,7 @@ func (e *environment) teamDiffers(team string) bool {
 }
 
 func (r *ruleFeature) start(s *services) error {
+	r.problems = s.notificationProblems
 	r.calls = []httpjson.CallHandler{handleCutoff(s.store)}
 	s.Rules.API.NotEvaluated = standbyWarning
 	if s.env.cfg.Isolated {
@@ -148,6 +161,9 @@ func (r *ruleFeature) start(s *services) error {
 // Calls implements wiring.Service.
 func (r *ruleFeature) Calls() []httpjson.CallHandler { return r.calls }
 
+// Problems implements wiring.Service.
+func (r *ruleFeature) Problems() []condition.Problem { return r.problems() }
+
 func (r *ruleFeature) startTasks(s *services) (stop func()) {
 	return wiring.Background(r.subscriptions.run, s.updateOwnersPeriodically)
 }
@@ -157,6 +173,7 @@ func (r *ruleFeature) reload(s *services, c *settings) {
 	if s.store.cluster == nil { // A new owner restarts a group, which would interrupt the restoration of its alerts.
 		s.updateOwners(context.Background())
 	}
+	s.Rules.Relay.SetTarget(c.AlertWebhook)
 	s.Rules.Catalog.SetDefaults(ruleDefaults(c.Config))
 	s.SLO.Set(slices.Concat(c.Objectives, s.embeddedFiles.objectives))
 }

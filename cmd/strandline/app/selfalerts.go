@@ -36,6 +36,9 @@ func (s *settings) applyDefaultOfSelfAlerts() error {
 
 // logSelfAlerts logs why problems of the server may go unreported.
 func (s *settings) logSelfAlerts(log *slog.Logger) {
+	if lacksReceiver(s.Config) {
+		log.Warn(noReceiverWarning)
+	}
 	if len(s.editedAlerts) > 0 {
 		log.Warn("rule-files replaces built-in alerts with edited or outdated copies, which cannot start to fire without a quorum or storage; "+
 			"remove the copies, or set self-alerts to true to evaluate both, or to false to evaluate only rule-files", "alerts", s.editedAlerts)

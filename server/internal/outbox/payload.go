@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"time"
 
@@ -115,4 +116,20 @@ func (b *batch) messages(first uint64) ([]webhook.Message, error) {
 		events = events[n:]
 	}
 	return messages, nil
+}
+
+// Encode returns the body of a message with one firing or resolved alert, for a caller that keeps its own state.
+func Encode(h Header, a *Observed, sequence uint64, at time.Time) ([]byte, error) {
+	b, err := newBatch(h, &Evaluation{At: at})
+	if err != nil {
+		return nil, err
+	}
+	encoded := b.encode(a)
+	if encoded == nil {
+		return nil, fmt.Errorf("%w: the labels exceed %d KiB", webhook.ErrBadMessage, webhook.MaxBody>>10)
+	}
+
+	b.payload.Sequence = sequence
+	b.payload.Alerts = []json.RawMessage{encoded}
+	return json.Marshal(b.payload)
 }

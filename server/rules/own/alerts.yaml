@@ -178,7 +178,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "The webhook of a rule or an alert subscription is failing or too slow, so its notifications are late or lost."
+      summary: "A webhook is failing or too slow, so its notifications are late or lost."
       description: "The web UI shows the queued messages and the error under Alerts > Rules, and the server log shows the receiver. Messages are retried for 24 hours. See `strandline manual webhooks`."
 # Every node evaluates this group on the last minutes of its own metrics, which it keeps in memory. These
 # alerts are therefore also sent without a quorum and without storage.

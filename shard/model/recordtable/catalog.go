@@ -72,6 +72,7 @@ var tables = []declaration{
 	{"alerts/sub-owned/", backedUp, restored, mirroredAsDocument},
 	{"alerts/state/", backedUp, restored, mirroredAsState},
 	{"webhook/out/", backedUp, restored, mirroredAsState},
+	{"webhook/builtin/", backedUp, restored, mirroredAsState},
 
 	// The server's own series. The history that they describe is in backups and on the standby too.
 	{"rules/own-series", backedUp, restored, mirroredAsState},

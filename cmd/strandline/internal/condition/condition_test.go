@@ -30,6 +30,7 @@ import (
 func needsNoPerson() map[*Condition]string {
 	return map[*Condition]string{
 		Isolated:             "it is requested by a setting, and disables alerts",
+		NobodyNotified:       "its alert would reach nobody either",
 		ObjectTierTurnedOff:  "the download ends automatically",
 		RemoteWriteWithheld:  "imports are withheld by design",
 		RetentionNotSet:      "the recorded value stays in effect, so nothing changes",

@@ -68,7 +68,7 @@ var (
 			or rate(strandline_alert_subscription_messages_dropped_total[10m]) > 0)`,
 		wait:        5 * time.Minute,
 		primaryOnly: true,
-		summary:     "The webhook of a rule or an alert subscription is failing or too slow, so its notifications are late or lost.",
+		summary:     "A webhook is failing or too slow, so its notifications are late or lost.",
 		remedy:      "The web UI shows the queued messages and the error under Alerts > Rules, and the server log shows the receiver. Messages are retried for 24 hours. See `strandline manual webhooks`.",
 	})
 
@@ -90,5 +90,12 @@ var (
 		primaryOnly: true,
 		summary:     "Some recorded results can be wrong or missing, because they could not be repaired after late samples or missed evaluations.",
 		remedy:      "Run the `strandline backfill` commands that the notifications in the web UI show. The alert resolves after 24 hours at the latest.",
+	})
+
+	NobodyNotified = declare(Condition{
+		name:     "StrandlineNobodyNotified",
+		severity: notice,
+		summary:  "The built-in alerts reach nobody, because they have no destination or self-scraping is disabled.",
+		remedy:   "Set alertmanagers or alert-webhook, and keep self-scraping enabled. If another system monitors this server, set self-alerts to false.",
 	})
 )

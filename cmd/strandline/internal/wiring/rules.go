@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/alerts"
+	"github.com/strandline-db/strandline/server/alerts/relay"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
@@ -28,6 +29,7 @@ type ruleFeature struct {
 	Catalog   *rules.Catalog
 	API       *rules.API
 	Sender    *alertmanager.Sender
+	Relay     *relay.Relay
 	Alerts    *alerts.Service
 	Backfills *rules.Backfills
 	previews  *rules.Previews
@@ -86,8 +88,10 @@ func (r *ruleFeature) startManager(c *Core) (err error) {
 		return err
 	}
 
+	r.Relay = relay.New(relay.Options{Store: c.documents(), Clock: c.o.Clock, Logger: c.o.Log})
+
 	o := &rules.Options{Query: rules.EngineQuery(c.Query, "rules"), Queryable: c.Query.Queryable(),
-		Appender: c.Ingest.WithDrops(c.documents()), Store: c.documents(), StateDir: c.o.Dir, Notifier: r.Sender,
+		Appender: c.Ingest.WithDrops(c.documents()), Store: c.documents(), StateDir: c.o.Dir, Notifier: r.Sender, Relay: r.Relay,
 		Budget: c.o.Budget, AccessOf: c.HTTP.AccessOf, Quotas: c.HTTP.Quotas(), ExternalLabels: c.o.ExternalLabels,
 		Outages: c.Outages, OutageTolerance: c.o.OutageTolerance, Arrivals: c.Arrivals, RepairWindow: c.o.RepairWindow,
 		Gatherer: c.o.Registry, Target: c.Target(),
@@ -110,10 +114,10 @@ func (r *ruleFeature) startManager(c *Core) (err error) {
 }
 
 func (r *ruleFeature) StartTasks(*Core) (stop func()) {
-	stopCatalog := Background(r.Catalog.Run)
+	stopTasks := Background(r.Catalog.Run, func(ctx context.Context) { r.Relay.Run(ctx, r.Alerts.Dispatcher()) })
 	return func() {
 		r.Backfills.Close()
-		stopCatalog()
+		stopTasks()
 	}
 }
 

@@ -53,6 +53,7 @@ type Record struct {
 	// EffectiveTenant is Tenant, or else the tenant in the scope of Owner. Earlier releases set Tenant only from a header.
 	EffectiveTenant string
 	Owner           *auth.Owner // nil for the operator
+	Webhook         *Webhook    // for all alerts of the document; can be nil
 	Version         string
 	Saved           int64  // Unix time
 	SavedBy         string // empty without authentication
@@ -64,6 +65,8 @@ type Record struct {
 type header struct {
 	Owner   *auth.Owner `json:"owner,omitempty"`
 	SavedBy string      `json:"savedBy,omitempty"`
+	// Webhook is not in the text, because version 0.8.0 rejects an SLO with an unknown field.
+	Webhook *Webhook `json:"webhook,omitempty"`
 }
 
 // CheckSize rejects a name or a text that is too long. It is cheap, so call it before parsing the text.
@@ -78,8 +81,8 @@ func CheckSize(name Name, text []byte) error {
 }
 
 // Encode returns the value of the record for a document that is saved now. The error is ErrTooLarge if it does not fit.
-func Encode(owner *auth.Owner, savedBy string, text []byte) ([]byte, error) {
-	value, headerSize, err := pack(header{owner, savedBy}, text, time.Now())
+func Encode(owner *auth.Owner, savedBy string, webhook *Webhook, text []byte) ([]byte, error) {
+	value, headerSize, err := pack(header{owner, savedBy, webhook}, text, time.Now())
 	if len(value) > versioned.MaxPacked || headerSize > MaxSize {
 		return nil, ErrTooLarge
 	}
@@ -114,6 +117,7 @@ func (s Store) Decode(key, version string, value []byte) *Record {
 	r.Err = errors.Join(teamErr, tenantErr, unpackErr, json.Unmarshal(line, &h))
 	r.Owner = h.Owner
 	r.SavedBy = h.SavedBy
+	r.Webhook = h.Webhook
 	r.Text = text
 
 	access, _ := r.Owner.SavedAccess() // An invalid scope suspends the rules of the document, which reports the error.

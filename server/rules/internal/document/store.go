@@ -109,7 +109,7 @@ func (s Store) UpdateOwners(ctx context.Context, cached Lookup, update func(*aut
 		changes := &model.RecordChange{}
 		for _, r := range batch {
 			d := byKey[r.Key]
-			value, _, err := pack(header{update(d.Owner), d.SavedBy}, d.Text, time.Unix(d.Saved, 0))
+			value, _, err := pack(header{update(d.Owner), d.SavedBy, d.Webhook}, d.Text, time.Unix(d.Saved, 0))
 			if err != nil {
 				return err
 			}

@@ -53,6 +53,7 @@ type Header struct {
 	Labels labels.Labels // as they are written in the rule
 	Timing alertstate.Rule
 	Owner  string // see alertmanager.Alert
+	Copy   Queue  // also receives the alerts, unless it is nil
 }
 
 // Sender sends the alerts of one group. All fields are required, and must not change after the first call.
@@ -165,12 +166,16 @@ func (s *Sender) sendLocked(header Header, alerts []alertstate.Alert, source ale
 		a := &alerts[i]
 		out[i] = alertmanager.Alert{
 			Labels: WithExternal(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil,
-			GeneratorURL: generatorURL(header.Link, a, header.Labels),
-			Owner:        header.Owner, Source: source, Renewal: conditional, LastSent: a.LastSentAt,
+			GeneratorURL: generatorURL(header.Link, a, header.Labels), ActiveAt: a.ActiveAt, Value: a.Value,
+			Owner: header.Owner, Source: source, Renewal: conditional, LastSent: a.LastSentAt,
 		}
 		if !a.ResolvedAt.IsZero() {
 			out[i].EndsAt = a.ResolvedAt
 		}
+	}
+
+	if header.Copy != nil {
+		header.Copy.Send(out)
 	}
 	s.Queue.Send(out)
 }

@@ -22,7 +22,7 @@ import (
 var releasedTypeNames = strings.NewReplacer(
 	"storedgroup.Group", "rules.storedGroup",
 	"storedgroup.Rule", "rules.storedRule",
-	"storedgroup.Webhook", "rules.storedWebhook",
+	"document.Webhook", "rules.storedWebhook",
 	"storedgroup.Verbatim", "rules.verbatim",
 )
 

@@ -6,34 +6,18 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/server/rules/internal/document"
 	"github.com/strandline-db/strandline/server/webhook"
 )
 
-// Webhook is the webhook of a rule. A document has ID, URL and Secret, and a response has ID, Target and Signed.
-// A request either sets URL and Secret, or repeats a response to keep them. An empty one removes the webhook.
-type Webhook struct {
-	ID     string `yaml:"id" json:"id"`
-	URL    string `yaml:"url" json:"url,omitempty"`
-	Secret string `yaml:"secret" json:"secret,omitempty"`
-	Target string `yaml:"target" json:"target,omitempty"` // scheme, host and port
-	Signed bool   `yaml:"signed" json:"signed,omitempty"`
-}
-
-// Redacted returns the form for a response. The path of a URL often is a credential.
-func (w *Webhook) Redacted() Webhook {
-	out := Webhook{ID: w.ID, Signed: w.Secret != ""}
-	if u, err := url.Parse(w.URL); err == nil {
-		out.Target = webhook.Origin(u)
-	}
-	return out
-}
+// Webhook is the webhook of a rule.
+type Webhook = document.Webhook
 
 func (g *Group) webhooks() []Webhook {
 	var list []Webhook
@@ -134,13 +118,37 @@ func (g *Group) ResolveWebhooks(previous *Group, policy *webhook.Policy, earlier
 			continue
 		}
 
-		w, err := r.resolve(rule)
+		w, err := r.resolve(*rule.Webhook)
+		if rule.Alert == "" {
+			err = errors.New("only an alerting rule can have a webhook")
+		}
 		if err != nil {
 			return fmt.Errorf("rule %d, %.100q: %w", i+1, rule.Alert+rule.Record, err)
 		}
 		rule.Webhook = &w
 	}
 	return nil
+}
+
+// ResolveWebhook is KeepWebhooks and ResolveWebhooks for a document with one webhook. The arguments and the result can be nil.
+func ResolveWebhook(requested, previous *Webhook, policy *webhook.Policy) (*Webhook, error) {
+	if requested == nil {
+		return previous, nil
+	}
+	if *requested == (Webhook{}) {
+		return nil, nil
+	}
+
+	r := &webhookResolver{policy: policy, earlier: func() []Webhook { return nil }, continued: map[string]bool{}}
+	w := *requested
+	if previous != nil {
+		r.current = []Webhook{*previous}
+	}
+	if previous != nil && w.URL != "" {
+		w.ID = previous.ID
+	}
+	w, err := r.resolve(w)
+	return &w, err
 }
 
 // webhookResolver resolves the webhooks of one request.
@@ -153,11 +161,8 @@ type webhookResolver struct {
 
 // resolve returns the stored form of a rule's webhook. It keeps its ID, and with that its state and its queue, only if the
 // current version has it with the same URL. Any other receiver starts with the alerts that are firing.
-func (r *webhookResolver) resolve(rule *Rule) (Webhook, error) {
-	w := Webhook{ID: rule.Webhook.ID, URL: rule.Webhook.URL, Secret: rule.Webhook.Secret}
-	if rule.Alert == "" {
-		return w, errors.New("only an alerting rule can have a webhook")
-	}
+func (r *webhookResolver) resolve(requested Webhook) (Webhook, error) {
+	w := Webhook{ID: requested.ID, URL: requested.URL, Secret: requested.Secret}
 	if w.URL == "" && (w.ID == "" || w.Secret != "") {
 		return w, errors.New("the webhook has no url")
 	}

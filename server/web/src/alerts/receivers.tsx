@@ -5,14 +5,19 @@ import { plural } from '../format'
 import { manualLink } from '../manual'
 import type { Group, Rule } from './rules'
 
+const settingRemedy = 'Set alert-webhook'
+
 /** Returns how to add a webhook to a rule of a group, or "" if the group cannot have one. */
-export const webhookRemedy = (group: Group): string => group.stored?.kind === 'groups' ? 'Edit the rule to add a webhook' : ''
+export const webhookRemedy = (group: Group): string => {
+  if (group.stored) return `Edit the ${group.stored.kind === 'slos' ? 'SLO' : 'rule'} to add a webhook`
+  return group.file === 'self-alerts' || group.file === 'slo' ? settingRemedy : ''
+}
 
 /** Warns about an alerting rule that has neither a webhook nor an Alertmanager. */
 export function NobodyNotified({ remedy }: { remedy: string }): JSX.Element | null {
   const { full, embedded, callsProgram } = useVariant()
   if (callsProgram) return <p class="note">The program that embeds this server is notified when this alert fires.</p>
-  if (embedded) return <p class="warning unnotified"><b>Nobody will be notified</b> when this alert fires. {remedy ? `${remedy}, or set` : 'Set'} <code>Options.OnAlert</code> in the program.</p>
+  if (embedded) return <p class="warning unnotified"><b>Nobody will be notified</b> when this alert fires. {remedy && remedy !== settingRemedy ? `${remedy}, or set` : 'Set'} <code>Options.OnAlert</code> in the program.</p>
   if (!full) return null
   return <p class="warning unnotified">
     <b>Nobody will be notified</b> when this alert fires, because no Alertmanager is configured{remedy && ' and the rule has no webhook'}.{' '}

@@ -86,6 +86,11 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
     void save(draft.base)
   }
 
+  const removeWebhook = (): void => change(old => {
+    const edited = { ...old.rule }
+    delete edited.webhook
+    return { ...old, rule: edited }
+  })
   const rule = withWebhook(ruleOfDraft(draft), webhook)
   const groupName = target?.stored.group.name ?? (nameOf(rule) || 'NewAlert')
   const owner = target ? ownerText(target.stored, session) : ''
@@ -99,7 +104,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
         {queries.map((expr, i) => <button key={i} type="button" onClick={() => replace(d => ({ ...d, sign: null, rule: { ...d.rule, expr } }))}><code>{expr}</code></button>)}
       </p>}
       <RuleFields key={fields.key} focus={fields.focus} draft={draft} change={change} replace={apply => replace(apply)} />
-      {rule.alert !== undefined && <WebhookFields stored={draft.rule.webhook} input={webhook} change={change} set={input => {
+      {rule.alert !== undefined && <WebhookFields stored={draft.rule.webhook} input={webhook} remove={removeWebhook} set={input => {
         setWebhook(input)
         change(d => d)
       }} />}

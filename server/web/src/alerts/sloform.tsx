@@ -16,13 +16,14 @@ import { completionSpan } from './completion'
 import { CoverageNote } from './coverage'
 import { historyText, isComplete } from './coveragetext'
 import { BurnRate, eventCoverage, RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
-import { ownerParams } from './stored'
+import { ownerParams, type Webhook } from './stored'
+import { noWebhookInput, WebhookFields, webhookProblem, withWebhook } from './webhookfields'
 
 /** The response of /api/v1/slo/{name}. */
 interface StoredSLO {
   name: string
   version: string // "0" for a new SLO
-  definition: { target: number, window?: string, good?: string, total?: string, error_ratio?: string, labels?: Labels }
+  definition: { target: number, window?: string, good?: string, total?: string, error_ratio?: string, labels?: Labels, webhook?: Webhook }
 }
 
 /** Called when the form closes, with the reason why the backfill did not start, if any. previewed means that a recomputation must be confirmed. */
@@ -51,6 +52,8 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
   })
   const initialQueries = useMemo(() => form, [form.kind]) // an editor reads its text only when it appears
   const [backfill, setBackfill] = useState(isNew)
+  const [storedWebhook, setStoredWebhook] = useState(d.webhook)
+  const [webhook, setWebhook] = useState(noWebhookInput)
   const [error, fail] = useState('')
   const [busy, setBusy] = useState(false) // a second change would conflict with the one in flight
   const element = useRef<HTMLFormElement>(null)
@@ -89,10 +92,14 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
       fail('Enter a name that does not start or end with a slash, and has more than dots between slashes.')
       return
     }
+    if (webhookProblem(webhook) !== '') {
+      fail(webhookProblem(webhook))
+      return
+    }
     const labels = keepsLabels ? d.labels ?? {} : Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2] ?? '']))
     const start = ({ tenant = '' }: { tenant?: string }): Promise<unknown> =>
       startBackfill(server, { slo, team: params.team ?? team, tenant, labels }, window, isNew ? {} : { recompute: true, dryRun: true })
-    run(server.change('PUT', path, { ...draft, labels })
+    run(server.change('PUT', path, withWebhook({ ...draft, labels, ...d.webhook && !storedWebhook && { webhook: {} } }, webhook))
       .then(saved => backfill ? start(saved as { tenant?: string }).then(() => done('', !isNew), (x: unknown) => done(errorMessage(x))) : done()))
   }
 
@@ -115,6 +122,8 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
       <label>Window <input {...field('window')} size={5} required /><UnderstoodDuration text={form.window} /></label>
       <label class="grow">Labels <input {...field('labels')} size={12} placeholder="team=shop" /></label>
       <label>Defined by <select {...field('kind')}><option value="counters">two counters</option><option value="ratio">an error ratio</option></select></label>
+      <div class="long" />
+      <WebhookFields stored={storedWebhook} input={webhook} set={setWebhook} remove={() => setStoredWebhook(undefined)} />
     </div>
     <div class="slo-preview" role="status">{settled === '' ? <p class="placeholder">Enter the events to preview the error budget.</p> : <Preview key={settled} draft={settled} />}</div>
     <div class="rule-actions">
