@@ -6,6 +6,8 @@
 // Workbook. cmd/strandline/manual/slos.md describes the configuration, the rules and the response of
 // /api/v1/slo.
 //
+// Further rules report a selector that matches nothing (unmatched.go), and input that has vanished (missing.go).
+//
 // SLOs come from the configuration file, or are stored in a rules.Catalog (stored.go) and run with the scope of
 // their authors.
 //

@@ -24,6 +24,9 @@ const (
 	recordBurn      = "slo:burn_rate:ratio_rate" // and the window
 	recordLeft      = "slo:error_budget_left:ratio"
 	recordPresent   = "slo:sli_series:present"
+	recordSteady    = "slo:sli_input:steady"
+	recordMissing   = "slo:sli_input:missing"
+	alertMissing    = "SLOInputMissing"
 	alertName       = "SLOErrorBudgetBurn"
 	alertUnmatched  = "SLOSelectorUnmatched"
 	labelName       = "slo"
@@ -138,10 +141,16 @@ func (o *Objective) groups(p parser.Parser) ([]rulefmt.RuleGroup, error) {
 	for _, severity := range []string{Page, Ticket} {
 		short = append(short, o.alert(severity, ls))
 	}
+
+	missing, err := o.missingInputRules(p)
+	if err != nil {
+		return nil, err
+	}
+
 	name := "slo: " + o.Name
 	return []rulefmt.RuleGroup{
 		{Name: name + ": long windows", Interval: prommodel.Duration(longInterval), Rules: long},
-		{Name: name, Interval: prommodel.Duration(shortInterval), Rules: append(short, alerts...)},
+		{Name: name, Interval: prommodel.Duration(shortInterval), Rules: slices.Concat(short, alerts, missing)},
 	}, nil
 }
 

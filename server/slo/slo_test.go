@@ -96,6 +96,11 @@ func valid(t *testing.T, os ...slo.Objective) []slo.Objective {
 // is recorded and returns the values of the alerts that fire, by severity for burn rates and otherwise by name.
 func (f *fixture) evaluate(t *testing.T, os []slo.Objective) map[string]float64 {
 	t.Helper()
+	return f.evaluateAt(t, os, noon)
+}
+
+func (f *fixture) evaluateAt(t *testing.T, os []slo.Objective, at time.Time) map[string]float64 {
+	t.Helper()
 	groups, err := slo.Groups(os, f.q.Parser())
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +108,7 @@ func (f *fixture) evaluate(t *testing.T, os []slo.Objective) map[string]float64 
 	firing := map[string]float64{}
 	for _, g := range groups.Groups {
 		for _, r := range g.Rules {
-			res, err := f.q.Instant(t.Context(), r.Expr, noon, query.QueryOptions{})
+			res, err := f.q.Instant(t.Context(), r.Expr, at, query.QueryOptions{})
 			if err != nil {
 				t.Fatalf("%s: %v", r.Expr, err)
 			}
@@ -126,7 +131,7 @@ func (f *fixture) evaluate(t *testing.T, os []slo.Objective) map[string]float64 
 				} else {
 					distinct[ls] = true
 				}
-				f.add(t, b.Labels(), noon, s.F)
+				f.add(t, b.Labels(), at, s.F)
 			}
 			res.Close()
 		}
@@ -338,7 +343,7 @@ func TestRulesAreUpstreams(t *testing.T) {
 			}
 		}
 	}
-	if len(again.Groups) != 2 || records != 20 || alerts != 3 {
+	if len(again.Groups) != 2 || records != 22 || alerts != 4 {
 		t.Errorf("%d groups, %d records, %d alerts\n%s", len(again.Groups), records, alerts, file)
 	}
 }

@@ -39,6 +39,8 @@ type Status struct {
 	Infos       []string            `json:"infos,omitempty"`
 	// Unmatched lists the selectors that have matched no series for three days.
 	Unmatched []string `json:"unmatched_selectors,omitempty"`
+	// Missing lists the selectors whose series have ended, so that the SLO cannot detect errors.
+	Missing []string `json:"missing_selectors,omitempty"`
 	// HistorySeconds is the part of the window that has events, and that the numbers are based on. It is nil if that is unknown.
 	HistorySeconds *int64 `json:"history_seconds,omitempty"`
 	// EventsQuery returns the rate of all events over $window. It is empty if that is unknown, or outside the viewer's scope.
@@ -183,16 +185,23 @@ func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]fl
 		if err := a.annotate(ctx, &s, o, now); err != nil {
 			s.Warnings = []string{"cannot determine whether the numbers are estimates: " + err.Error()}
 		}
-		var err error
-		if s.Unmatched, err = a.unmatched(ctx, o, now); err == nil {
-			err = a.checkGoodEvents(ctx, &s, o, now)
-		}
-		if err != nil {
+		if err := a.checkInputs(ctx, &s, o, now); err != nil {
 			s.State, s.Error = "error", err.Error()
 		}
 	}
 	s.deriveAlerts(o)
 	return s
+}
+
+// checkInputs reports the selectors that match nothing or have ended, and implausible events.
+func (a *API) checkInputs(ctx context.Context, s *Status, o *Objective, now time.Time) (err error) {
+	if s.Unmatched, err = a.unmatched(ctx, o, now); err != nil {
+		return err
+	}
+	if s.Missing, err = a.missingSelectors(ctx, o, now); err != nil {
+		return err
+	}
+	return a.checkGoodEvents(ctx, s, o, now)
 }
 
 const excessWarning = "there were more good events than total events in the last hour, which hides errors; check that good is a subset of total"
@@ -316,7 +325,7 @@ func (s *Status) setRatio(o *Objective, w time.Duration, list []float64) {
 // deriveAlerts sets the alerts and the state from the burn rates and the budget. A firing alert takes precedence.
 func (s *Status) deriveAlerts(o *Objective) {
 	state := "ok"
-	if s.Ratio == nil || len(s.Unmatched) > 0 && s.BurnRates[windowName(matchWindow)] == nil {
+	if s.Ratio == nil || len(s.Missing) > 0 || len(s.Unmatched) > 0 && s.BurnRates[windowName(matchWindow)] == nil {
 		state = "no_data"
 	} else if *s.ErrorBudget.Left < 0 {
 		state = "exhausted"

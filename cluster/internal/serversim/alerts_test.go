@@ -226,7 +226,7 @@ func checkUserAlerts(t *testing.T, h *history) (score mutationScore) {
 	reference := referenceAlerts(t, h)
 	require.NotEmpty(t, reference)
 	for key, a := range h.alerts {
-		if _, found := reference[key]; !found && !isBuiltIn(a) {
+		if _, found := reference[key]; !found && !isBuiltIn(a) && !isSLOAlert(a) {
 			reference[key] = referenceAlert{labels: a.labels}
 		}
 	}

@@ -47,7 +47,7 @@ func (d *deployment) launch(s *server) {
 	s.process = p
 	settings := maps.Clone(s.settings)
 	settings["data"] = s.dataDir()
-	c := app.Config{Network: p.network, Log: s.log, Settings: func() (*config.Config, error) { return config.Load(nil, settings) }}
+	c := app.Config{Network: p.network, Log: s.log, Settings: func() (*config.Config, error) { return config.Load([]byte(sloSettings), settings) }}
 	d.background.Go(func() {
 		err := app.Run(ctx, c)
 		if ctx.Err() == nil {

@@ -113,6 +113,7 @@ func simulate(t *testing.T, seed uint64) {
 	}
 
 	checkBuiltInAlerts(t, h)
+	checkSLOAlerts(t, h)
 	checkSamples(t, h)
 }
 

@@ -97,11 +97,11 @@ func (tr *truth) scrape(i int, t time.Time) map[string]float64 {
 	if target.down.at(t) {
 		return nil
 	}
-	return map[string]float64{
+	return tr.addSLOMetrics(map[string]float64{
 		"requests_total": tr.seconds(t),
 		"errors_total":   target.erring.counter(t),
 		"saturated":      target.saturated.gauge(t),
-	}
+	}, t)
 }
 
 // queueSamples returns the samples of the sender without up.

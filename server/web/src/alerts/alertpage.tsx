@@ -60,7 +60,7 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
   const past = usePastAnnotations(labels, from?.rule, ruleView, !alert && lastPeriod ? lastPeriod.from + 1 : null) // from is rounded down
   const annotations = alert?.annotations ?? past
   const runbook = [annotations.runbook_url, annotations.runbook].find(url => /^https?:\/\/\S+$/.test(url ?? ''))
-  const slo = name === 'SLOErrorBudgetBurn' && from && labels.slo ? sloKey({ name: labels.slo, stored: from.group.stored }) : ''
+  const slo = name.startsWith('SLO') && from?.group.file === 'slo' && labels.slo ? sloKey({ name: labels.slo, stored: from.group.stored }) : ''
   const managers = silences.data?.alertmanagers
 
   return <article class="detail-page">

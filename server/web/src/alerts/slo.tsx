@@ -1,6 +1,8 @@
 import type { JSX } from 'preact'
+import { base } from '../address'
 import { exactProps } from '../copy'
 import { seconds, short } from '../format'
+import { manualLink } from '../manual'
 import { matcher } from '../matchers'
 import { QueryAnnotations, State } from '../parts'
 import type { Labels } from '../result'
@@ -23,6 +25,7 @@ export interface Objective {
   warnings?: string[]
   infos?: string[]
   unmatched_selectors?: string[]
+  missing_selectors?: string[]
   stored?: { kind: string, team: string, tenant?: string, id: string }
   events_query?: string // the rate of all events over $window
   ratio: number | null
@@ -73,8 +76,11 @@ export const mayChange = (session: Session, { stored }: Objective): boolean =>
 
 const stateNames = { ok: 'ok', exhausted: 'exhausted', ticket: 'slow burn', page: 'fast burn', no_data: 'no data', error: 'error' }
 
-export const SLOState = ({ of }: { of: Objective }): JSX.Element =>
-  of.state === 'no_data' && of.unmatched_selectors ? <State is="ticket" word="no match" /> : <State is={of.state === 'exhausted' ? 'failing' : of.state} word={stateNames[of.state]} />
+export function SLOState({ of }: { of: Objective }): JSX.Element {
+  if (of.state === 'no_data' && of.missing_selectors) return <State is="ticket" word="input missing" />
+  if (of.state === 'no_data' && of.unmatched_selectors) return <State is="ticket" word="no match" />
+  return <State is={of.state === 'exhausted' ? 'failing' : of.state} word={stateNames[of.state]} />
+}
 
 export const successRate = ({ ratio }: Objective): string => ratio === null ? 'â€“' : percentText(ratio)
 
@@ -82,10 +88,14 @@ export const successRate = ({ ratio }: Objective): string => ratio === null ? 'â
 export const ShortHistory = ({ of }: { of: Objective }): JSX.Element | null =>
   isComplete(eventCoverage(of)) ? null : <p class="warning">Based on only {amountText(historyOf(of))} of history in the {of.window} window.</p>
 
-/** Shows the error, the unmatched selectors and the annotations of an SLO. */
+/** Shows the error, the missing and unmatched selectors and the annotations of an SLO. */
 export const SLOProblems = ({ of }: { of: Objective }): JSX.Element => <>
   {of.error && <p class="error">{of.error}</p>}
-  {of.unmatched_selectors?.map(s => <p key={s} class="note warning">
+  {of.missing_selectors?.map(s => <p key={s} class="note warning missing-input">
+    <code>{s}</code> has no current samples, so the SLO cannot detect errors, and its figures cover only earlier events. Check that the service is scraped, and
+    whether its metrics were renamed or have become native histograms. <a href={base + manualLink('slos', 'missing-input')}>Learn more</a>
+  </p>)}
+  {of.unmatched_selectors?.filter(s => !of.missing_selectors?.includes(s)).map(s => <p key={s} class="note warning">
     <code>{s}</code> has matched no series for 3 days{of.state === 'no_data' && ', so the SLO cannot page'}. Check the metric name and the label values. If they are right, there were no such events.
   </p>)}
   <QueryAnnotations of={of} />

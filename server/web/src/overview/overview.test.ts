@@ -141,6 +141,7 @@ test('SLOs at risk are sorted by urgency', () => {
   expect(atRisk([{ ...slo('burning', 'ok', 0.9), exhaustion_estimate: { state: 'running_out', seconds: 3600 } as never }])).toHaveLength(1)
   expect(atRisk([{ ...slo('steady', 'ok', 0.9), exhaustion_estimate: { state: 'not_running_out' } as never }])).toHaveLength(0)
   expect(sloSummary([slo('new', 'no_data', null)]).state).toBe('unknown')
+  expect(sloSummary([{ ...slo('frozen', 'no_data', 0.9), missing_selectors: ['a'] }]).headline).toBe('1 at risk')
 })
 
 test('any other metric or job means that data arrives', () => {

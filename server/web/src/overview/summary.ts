@@ -35,13 +35,13 @@ const lowBudget = 0.25 // below which the list of SLOs also warns
 
 const riskOrder: Objective['state'][] = ['page', 'exhausted', 'ticket', 'error', 'no_data', 'ok']
 
-type Risk = Pick<Objective, 'state' | 'error_budget' | 'unmatched_selectors' | 'exhaustion_estimate'>
+type Risk = Pick<Objective, 'state' | 'error_budget' | 'unmatched_selectors' | 'missing_selectors' | 'exhaustion_estimate'>
 
 /** Returns the SLOs that burn their budget too fast, have little left, will run out of it or cannot alert, the most urgent first. */
 export function atRisk<T extends Risk>(objectives: T[]): T[] {
   const left = (o: T): number => o.error_budget.left ?? 1
   const isAtRisk = (o: T): boolean => {
-    if (o.state === 'no_data') return o.unmatched_selectors !== undefined
+    if (o.state === 'no_data') return o.unmatched_selectors !== undefined || o.missing_selectors !== undefined
     return o.state !== 'ok' || left(o) < lowBudget || o.exhaustion_estimate?.state === 'running_out'
   }
   return objectives.filter(isAtRisk).sort((a, b) => riskOrder.indexOf(a.state) - riskOrder.indexOf(b.state) || left(a) - left(b))
