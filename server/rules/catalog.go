@@ -19,7 +19,6 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Kind is a type of stored document that becomes rule groups.
@@ -166,13 +165,6 @@ func (c *Catalog) Documents(kind string) []*Document {
 	return slices.DeleteFunc(slices.Clone(c.current()), func(d *Document) bool { return d.Kind != kind })
 }
 
-// Invalid returns the documents that this node has failed to load.
-func (c *Catalog) Invalid() []*Document {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.mu.documents), func(d *Document) bool { return d.Err == nil })
-}
-
 // Groups returns all valid groups that the Manager has.
 func (c *Catalog) Groups() []GroupSpec {
 	c.current()
@@ -182,15 +174,6 @@ func (c *Catalog) Groups() []GroupSpec {
 // AccessOf returns what the groups of a document can do now, or an error if they are suspended. A nil Origin is
 // unrestricted.
 func (c *Catalog) AccessOf(o *Origin) (*auth.Access, error) { return c.evaluation.accessOf(o) }
-
-// ScopeOf returns the Scope of AccessOf.
-func (c *Catalog) ScopeOf(o *Origin) (*scope.Scope, error) {
-	access, err := c.AccessOf(o)
-	if err != nil {
-		return nil, err
-	}
-	return access.Scope, nil
-}
 
 // Context returns a context with the scope and the limits of a result of AccessOf.
 func (c *Catalog) Context(ctx context.Context, a *auth.Access) context.Context {
