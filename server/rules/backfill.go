@@ -13,13 +13,10 @@ import (
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-// The states of a Backfill. Only BackfillSucceeded means that the result equals that of live evaluation.
+// Two of the states of a Backfill. Only BackfillSucceeded means that the result equals that of live evaluation.
 const (
 	BackfillRunning   = backfill.Running
 	BackfillSucceeded = backfill.Succeeded
-	BackfillPartial   = backfill.Partial // it has reached the end, with Backfill.Warnings
-	BackfillFailed    = backfill.Failed
-	BackfillCanceled  = backfill.Canceled
 )
 
 const (

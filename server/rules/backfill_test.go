@@ -23,6 +23,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/rules/internal/backfill"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -213,9 +214,9 @@ func TestBackfillEqualsLiveEvaluation(t *testing.T) {
 - {name: g, rules: [{record: r:x, expr: load > 0.6}, {record: r:x, expr: -load > -0.3}, {record: r:x, expr: 0 * (load > 0.9)}]}`},
 		"expressions that depend on the query range": {state: BackfillSucceeded, groups: `
 - {name: g, rules: [{record: r:at, expr: load @ end()}, {record: r:top, expr: "topk(1, sum by (job) (load))"}, {record: r:sub, expr: "max_over_time(load[1m:7s])"}]}`},
-		"limit": {state: BackfillPartial, groups: `
+		"limit": {state: backfill.Partial, groups: `
 - {name: g, limit: 1, rules: [{record: r:x, expr: load > 0.5}]}`},
-		"failing evaluations": {state: BackfillPartial, groups: `
+		"failing evaluations": {state: backfill.Partial, groups: `
 - {name: g, rules: [{record: r:join, expr: load * on (job) (load > 0.7)}, {record: r:same, expr: load > 0.7, labels: {instance: x}}]}`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -233,7 +234,7 @@ func TestBackfillEqualsLiveEvaluation(t *testing.T) {
 
 					status := later.backfill(BackfillRequest{Group: "g", Start: start, End: end})
 					require.Equal(t, c.state, status.State, "%+v", status)
-					require.Equal(t, c.state == BackfillPartial, status.FailedEvaluations > 0)
+					require.Equal(t, c.state == backfill.Partial, status.FailedEvaluations > 0)
 					require.Equal(t, status.TotalEvaluations, status.Evaluations)
 					want := live.recorded(start, end)
 					require.Greater(t, len(want), 30)
@@ -282,7 +283,7 @@ func TestBackfillKeepsStoredResults(t *testing.T) {
 		}
 		before := h.recorded(start, time.Now())
 		status := h.backfill(BackfillRequest{Rule: "r:x", Start: start})
-		require.Equal(t, BackfillPartial, status.State)
+		require.Equal(t, backfill.Partial, status.State)
 		after := h.recorded(start, time.Now())
 		require.Subset(t, after, before)
 		require.InDelta(t, 40, len(after), 1, "one sample per interval")
@@ -320,8 +321,8 @@ func TestBackfillOfChangedRuleIsPartial(t *testing.T) {
 	withHistory(t, nil, func(h *history, req BackfillRequest) {
 		req.Rule = "r:x"
 		for _, c := range []struct{ expr, state string }{
-			{"sum(load)", BackfillSucceeded}, {"1 * sum(load)", BackfillSucceeded}, {"1.001 * sum(load)", BackfillPartial},
-			{"sum(load) > 1000", BackfillPartial},
+			{"sum(load)", BackfillSucceeded}, {"1 * sum(load)", BackfillSucceeded}, {"1.001 * sum(load)", backfill.Partial},
+			{"sum(load) > 1000", backfill.Partial},
 		} {
 			h.storeRules("[{record: r:x, expr: " + c.expr + "}]")
 			require.Equal(h.t, c.state, h.backfill(req).State, c.expr)
@@ -342,14 +343,14 @@ func TestBackfillOfChangedFile(t *testing.T) {
 		before, after, state string
 		writes               bool
 	}{
-		"expression":       {"1m, rules: [{record: r:x, expr: sum(load)}]", "1m, rules: [{record: r:x, expr: 2*sum(load)}]", BackfillPartial, false},
-		"histogram":        {"1m, rules: [{record: r:x, expr: latency}]", "1m, rules: [{record: r:x, expr: 2*latency}]", BackfillPartial, false},
-		"other series":     {"1m, rules: [{record: r:x, expr: sum(load)}]", "1m, rules: [{record: r:x, expr: load}]", BackfillPartial, true},
+		"expression":       {"1m, rules: [{record: r:x, expr: sum(load)}]", "1m, rules: [{record: r:x, expr: 2*sum(load)}]", backfill.Partial, false},
+		"histogram":        {"1m, rules: [{record: r:x, expr: latency}]", "1m, rules: [{record: r:x, expr: 2*latency}]", backfill.Partial, false},
+		"other series":     {"1m, rules: [{record: r:x, expr: sum(load)}]", "1m, rules: [{record: r:x, expr: load}]", backfill.Partial, true},
 		"small difference": {"1m, rules: [{record: r:x, expr: sum(load)}]", "1m, rules: [{record: r:x, expr: 1.001*sum(load)}]", BackfillSucceeded, false},
 		"brief difference": {"1m, rules: [{record: r:x, expr: vector(1)}]", "1m, rules: [{record: r:x, expr: 1 + (minute() < bool 5)}]", BackfillSucceeded, false},
 		"interval":         {"1m, rules: [{record: r:x, expr: vector(1)}]", "10s, rules: [{record: r:x, expr: vector(1)}]", BackfillSucceeded, true},
-		"both":             {"1m, rules: [{record: r:x, expr: vector(1)}]", "10s, rules: [{record: r:x, expr: vector(2)}]", BackfillPartial, false},
-		"other timestamps": {"7m, rules: [{record: r:x, expr: vector(1)}]", "11s, rules: [{record: r:x, expr: vector(2)}]", BackfillPartial, false},
+		"both":             {"1m, rules: [{record: r:x, expr: vector(1)}]", "10s, rules: [{record: r:x, expr: vector(2)}]", backfill.Partial, false},
+		"other timestamps": {"7m, rules: [{record: r:x, expr: vector(1)}]", "11s, rules: [{record: r:x, expr: vector(2)}]", backfill.Partial, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withHistory(t, nil, func(h *history, req BackfillRequest) {
@@ -361,7 +362,7 @@ func TestBackfillOfChangedFile(t *testing.T) {
 				}
 				require.Equal(h.t, c.state, status.State)
 				require.Equal(h.t, c.writes, status.SamplesWritten > 0)
-				if c.state == BackfillPartial {
+				if c.state == backfill.Partial {
 					require.Contains(h.t, status.Warnings[0], "recompute the history of r:x")
 				}
 				if h.cutoff = req.End.UnixMilli(); name == "expression" {
@@ -394,7 +395,7 @@ func TestBackfillWithoutItsInputIsPartial(t *testing.T) {
 		req.Start = req.Start.Add(time.Minute)
 		h.storeRules(`[{record: r:empty, expr: load, paused: true}, {record: requests, expr: load, paused: true},
 			{record: r:a, expr: r:empty or vector(0)}, {record: r:b, expr: ALERTS or vector(0)}, {record: r:c, expr: sum(requests)}]`)
-		for rule, state := range map[string]string{"r:a": BackfillPartial, "r:b": BackfillPartial, "r:c": BackfillSucceeded} {
+		for rule, state := range map[string]string{"r:a": backfill.Partial, "r:b": backfill.Partial, "r:c": BackfillSucceeded} {
 			req.Rule = rule
 			require.Equal(h.t, state, h.backfill(req).State, rule)
 		}
@@ -433,21 +434,21 @@ func TestBackfillReportsIncompleteResults(t *testing.T) {
 	}{
 		"rejected samples": {func(*history, string) ([]model.Rejection, error) {
 			return []model.Rejection{{Err: model.ErrTooOld}}, nil
-		}, BackfillPartial, "older than the retention"},
-		"full disk": {func(*history, string) ([]model.Rejection, error) { return nil, model.ErrReadOnly }, BackfillFailed, "read-only"},
+		}, backfill.Partial, "older than the retention"},
+		"full disk": {func(*history, string) ([]model.Rejection, error) { return nil, model.ErrReadOnly }, backfill.Failed, "read-only"},
 		"cancellation": {func(h *history, id string) ([]model.Rejection, error) {
 			h.call(nil, "DELETE", "/"+id, nil, 200)
 			h.call(nil, "DELETE", "/"+id, nil, 409)
 			return nil, nil
-		}, BackfillCanceled, ""},
+		}, backfill.Canceled, ""},
 		"shutdown": {func(h *history, _ string) ([]model.Rejection, error) {
 			go h.Close() // waits for this write
 			return nil, nil
-		}, BackfillFailed, "interrupted"},
+		}, backfill.Failed, "interrupted"},
 		"removed rule": {func(h *history, _ string) ([]model.Rejection, error) {
 			h.catalog.SetConfigured(nil)
 			return nil, nil
-		}, BackfillFailed, "changed or removed"},
+		}, backfill.Failed, "changed or removed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withHistory(t, nil, func(h *history, req BackfillRequest) {
@@ -489,7 +490,7 @@ func TestBackfillAfterCrashIsReportedAsInterrupted(t *testing.T) {
 func TestBackfillOfExpiredSamplesIsPartial(t *testing.T) {
 	withHistory(t, nil, func(h *history, req BackfillRequest) {
 		h.cutoff = req.Start.UnixMilli() // the first evaluations look further back
-		require.Equal(h.t, BackfillPartial, h.backfill(req).State)
+		require.Equal(h.t, backfill.Partial, h.backfill(req).State)
 		req.Start = req.Start.Add(5 * time.Minute)
 		require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
 	})

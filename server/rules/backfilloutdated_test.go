@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/rules/internal/backfill"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -91,7 +92,7 @@ func TestBackfillOmitsResultsThatDropMerges(t *testing.T) {
 		h.storeRules("[{record: r:a, expr: load and on () count(load) > 2}, {record: r:x, expr: sum(r:a)}]")
 		h.StoredKey = func(key []byte) []byte { return model.AppendKeyWithout(nil, key, "instance") }
 		status := h.backfill(req)
-		require.Equal(h.t, BackfillPartial, status.State)
+		require.Equal(h.t, backfill.Partial, status.State)
 		require.Contains(h.t, status.Warnings[0], "merges several results")
 		require.Empty(h.t, h.recorded(req.Start, req.End))
 	})

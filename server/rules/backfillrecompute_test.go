@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/rules/internal/backfill"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -105,7 +106,7 @@ func TestRecomputeKeepsResultsThatItCannotReplace(t *testing.T) {
 				req.Recompute = true
 				for _, req.DryRun = range []bool{true, false} {
 					status := h.backfill(req)
-					require.Equal(h.t, BackfillPartial, status.State, "%+v", status)
+					require.Equal(h.t, backfill.Partial, status.State, "%+v", status)
 					require.Contains(h.t, strings.Join(status.Warnings, "\n"), c.reason)
 					require.InDelta(h.t, len(before), status.SamplesNotRecomputed, 1, "the number of kept results")
 					require.Equal(h.t, before, h.recorded(req.Start, req.End), "the stored results")
@@ -146,7 +147,7 @@ func TestInterruptedRecomputeLosesNothing(t *testing.T) {
 				return nil, nil
 			}
 			req.Recompute = true
-			require.Equal(h.t, BackfillFailed, h.backfill(req).State)
+			require.Equal(h.t, backfill.Failed, h.backfill(req).State)
 			got := h.recorded(req.Start, req.End)
 			require.Len(h.t, got, len(old), "the samples after write %d has failed", failAt)
 			for i, sample := range got {
@@ -212,7 +213,7 @@ func TestRecomputeOfSLOAppliesTargetAfterEventsHaveExpired(t *testing.T) {
 		h.backfill(req)
 		h.catalog.SetConfigured([]GroupSpec{h.sloGroup(nil, `env: "dev"`, "sum(expired)", "2")})
 		req.Recompute = true
-		require.Equal(h.t, BackfillPartial, h.backfill(req).State)
+		require.Equal(h.t, backfill.Partial, h.backfill(req).State)
 		v, err := EngineQuery(h.engine, "test")(h.t.Context(), "max_over_time(slo:burn[20m])", req.End)
 		require.NoError(h.t, err)
 		require.Len(h.t, v, 1)

@@ -3,7 +3,6 @@ package rules
 import (
 	"errors"
 
-	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 )
 
@@ -21,8 +20,6 @@ var (
 	ErrLimit = errors.New("exceeded limit")
 	// ErrResult: a rule's expression gave neither a vector nor a scalar.
 	ErrResult = errors.New("rule result is not a vector or scalar")
-	// ErrRejected means that the storage has rejected a sample of a rule's result.
-	ErrRejected = output.ErrRejected
 
 	// errStateMemory means that a result does not fit in the memory for the state of rules.
 	errStateMemory = errors.New("the rule exceeds its share of the memory for stored and Kubernetes rules")

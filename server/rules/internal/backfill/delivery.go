@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/inputs"
+	"github.com/strandline-db/strandline/server/rules/internal/repair"
 	"github.com/strandline-db/strandline/server/rules/internal/targets"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -27,38 +28,15 @@ import (
 //
 // The series "up" records each scrape. While a target has it, its other series are current even if they have no samples.
 
-// Period is a range of slots or times, both ends inclusive. The zero value is empty.
-type Period struct{ From, To time.Time }
-
-func (p *Period) extend(slot time.Time) {
-	if p.From.IsZero() || slot.Before(p.From) {
-		p.From = slot
-	}
-	if slot.After(p.To) {
-		p.To = slot
-	}
-}
-
-func (p Period) contains(slot time.Time) bool { return !slot.Before(p.From) && !slot.After(p.To) }
-
-// ruleInput is a selector of a rule.
-type ruleInput struct {
-	matchers       []*labels.Matcher
-	offset, window time.Duration // window is 0 for an instant selector
-	binding        inputs.Binding
-}
-
-// inputsOf returns the selectors of a preprocessed expression, except for those that read a fixed time.
-func (r *plannedRule) inputsOf(expr parser.Expr) (list []ruleInput) {
+// inputsOf returns the selectors of a preprocessed expression, except for those that read a fixed time. Their bindings apply
+// to the stored results.
+func (r *plannedRule) inputsOf(expr parser.Expr) []inputs.Selector {
 	added := []string{auth.TeamLabel}
 	r.outputLabels().Range(func(l labels.Label) { added = append(added, l.Name) })
 
-	for _, s := range inputs.Of(expr) {
-		if s.Fixed || s.Filter {
-			continue
-		}
-
-		list = append(list, ruleInput{matchers: s.Matchers, offset: s.Offset, window: s.Window, binding: s.Binding.Without(added...)})
+	list := slices.DeleteFunc(inputs.Of(expr), func(s inputs.Selector) bool { return s.Fixed || s.Filter })
+	for i := range list {
+		list[i].Binding = list[i].Binding.Without(added...)
 	}
 	return list
 }
@@ -74,7 +52,7 @@ type delivery struct {
 
 // inputDelivery has the slots at which some series of a selector has each presence.
 type inputDelivery struct {
-	ruleInput
+	inputs.Selector
 	current              big.Int
 	interrupted, overdue slotsByKey
 }
@@ -95,33 +73,29 @@ type deliveryKey struct {
 	downtime int
 }
 
-// joinPeriods merges the sorted periods that are less than a distance apart.
-func joinPeriods(periods []Period, distance time.Duration) (joined []Period) {
-	for _, p := range periods {
-		if last := len(joined) - 1; last >= 0 && p.From.Sub(joined[last].To) < distance {
-			joined[last].To = p.To
+// joinSpans merges the sorted spans that are less than a distance apart.
+func joinSpans(spans []repair.Span, distance int64) (joined []repair.Span) {
+	for _, s := range spans {
+		if last := len(joined) - 1; last >= 0 && s.From-joined[last].To < distance {
+			joined[last].To = s.To
 		} else {
-			joined = append(joined, p)
+			joined = append(joined, s)
 		}
 	}
 	return joined
-}
-
-// indexOf returns the index of the period that has a slot, or -1.
-func indexOf(periods []Period, slot time.Time) int {
-	return slices.IndexFunc(periods, func(p Period) bool { return p.contains(slot) })
 }
 
 // lacksInput reports whether a sample of s.rule would fill a missed slot for which its input was not delivered.
 func (b *batch) lacksInput(ctx context.Context, key string, s *batchSeries, sample promql.Sample) (bool, error) {
 	step := b.stepAt(sample.T)
 	slot := b.timeOf(step).Add(b.group.spec.Offset)
+	hasSlot := func(s repair.Span) bool { return s.Contains(slot.UnixMilli()) }
 	isStored := s.previous != nil && s.previous[step].hasResult
-	if isStored || len(s.rule.timedInputs) == 0 || indexOf(b.repair.Missed, slot) < 0 {
+	if isStored || len(s.rule.timedInputs) == 0 || !slices.ContainsFunc(b.repair.Missed, hasSlot) {
 		return false, nil
 	}
 
-	d, err := b.deliveryOf(ctx, s.rule, indexOf(b.repair.downtimes, slot))
+	d, err := b.deliveryOf(ctx, s.rule, slices.IndexFunc(b.repair.downtimes, hasSlot))
 	if err != nil {
 		return true, err
 	}
@@ -141,19 +115,20 @@ func (b *batch) lacksInput(ctx context.Context, key string, s *batchSeries, samp
 	}
 
 	if overdue && b.repair.started.Before(d.settled) {
-		b.repair.noteUndecided(slot, d.settled)
+		b.repair.Postponed = b.repair.Postponed.Union(repair.Span{From: slot.UnixMilli(), To: slot.UnixMilli()})
+		b.repair.PostponedUntil = max(b.repair.PostponedUntil, d.settled.UnixMilli())
 		return true, nil
 	}
 	return false, nil
 }
 
 // affects reports whether the series that can affect a result have a slot in their sets.
-func (in *ruleInput) affects(sets slotsByKey, result labels.Labels, slot int) bool {
+func (in *inputDelivery) affects(sets slotsByKey, result labels.Labels, slot int) bool {
 	if len(sets) == 0 {
 		return false
 	}
 	return slices.ContainsFunc(inputs.Variants(result), func(ls labels.Labels) bool {
-		set := sets[in.binding.Key(ls)]
+		set := sets[in.Binding.Key(ls)]
 		return set != nil && set.Bit(slot) == 1
 	})
 }
@@ -166,14 +141,15 @@ func (b *batch) deliveryOf(ctx context.Context, r *plannedRule, downtime int) (*
 	}
 
 	missed := b.repair.downtimes[downtime]
-	lookback := b.Engine.Options().LookbackDelta
-	d := &delivery{settled: missed.To.Add(lookback)}
-	d.first = b.group.spec.Live.Slot(slices.MaxFunc([]time.Time{missed.From, b.repair.From}, time.Time.Compare))
-	d.slots = int(min(missed.To.Sub(d.first), b.repair.To.Sub(d.first))/b.group.spec.Interval) + 1
+	lookback := b.Engine.Options().LookbackDelta.Milliseconds()
+	d := &delivery{settled: time.UnixMilli(missed.To + lookback)}
+	d.first = b.group.spec.Live.Slot(time.UnixMilli(max(missed.From, b.repair.Part.From)))
+	last := time.UnixMilli(min(missed.To, b.repair.Part.To))
+	d.slots = int(last.Sub(d.first)/b.group.spec.Interval) + 1
 
 	for _, in := range r.timedInputs {
-		offset := b.group.spec.Offset + in.offset
-		found, err := b.readDelivery(ctx, d, in, Period{From: missed.From.Add(-offset - lookback), To: missed.To.Add(lookback - offset)})
+		offset := (b.group.spec.Offset + in.Offset).Milliseconds()
+		found, err := b.readDelivery(ctx, d, in, repair.Span{From: missed.From - offset - lookback, To: missed.To - offset + lookback})
 		if exceedsLimit(err) { // One rule must not prevent the repair of the others.
 			b.warn("delivery", "the missed evaluations of "+r.spec.Name+" stay gaps, because its input is too large to check: "+err.Error())
 			d.inputs = nil
@@ -190,19 +166,19 @@ func (b *batch) deliveryOf(ctx context.Context, r *plannedRule, downtime int) (*
 }
 
 // readDelivery returns the presence of a selector's series at the slots of d. It derives that from their samples at some times.
-func (b *batch) readDelivery(ctx context.Context, d *delivery, in ruleInput, times Period) (*inputDelivery, error) {
+func (b *batch) readDelivery(ctx context.Context, d *delivery, in inputs.Selector, times repair.Span) (*inputDelivery, error) {
 	index, err := b.readTargets(ctx, times)
 	if err != nil {
 		return nil, err
 	}
 
-	found := &inputDelivery{ruleInput: in, interrupted: slotsByKey{}, overdue: slotsByKey{}}
-	first := d.first.Add(-b.group.spec.Offset - in.offset)
-	err = b.eachTimeline(ctx, in.matchers, times, func(ls labels.Labels, series *targets.Timeline) {
+	found := &inputDelivery{Selector: in, interrupted: slotsByKey{}, overdue: slotsByKey{}}
+	first := d.first.Add(-b.group.spec.Offset - in.Offset)
+	err = b.eachTimeline(ctx, in.Matchers, times, func(ls labels.Labels, series *targets.Timeline) {
 		up := index.of(ls)
-		key := in.binding.Key(ls)
+		key := in.Binding.Key(ls)
 		for slot := range d.slots {
-			switch presenceOf(series, up, first.Add(time.Duration(slot)*b.group.spec.Interval), in.window) {
+			switch presenceOf(series, up, first.Add(time.Duration(slot)*b.group.spec.Interval), in.Window) {
 			case targets.Current:
 				found.current.SetBit(&found.current, slot, 1)
 			case targets.Interrupted:
@@ -251,13 +227,13 @@ func (x targetIndex) of(series labels.Labels) *targets.Timeline {
 
 // targetsKey identifies a targetIndex by the scope and the times for which it was read.
 type targetsKey struct {
-	scope    string
-	from, to int64
+	scope string
+	times repair.Span
 }
 
 // readTargets returns the targets in the scope of ctx. It reads them once per repair.
-func (b *batch) readTargets(ctx context.Context, times Period) (targetIndex, error) {
-	key := targetsKey{scope: scope.Of(ctx).String(), from: times.From.UnixMilli(), to: times.To.UnixMilli()}
+func (b *batch) readTargets(ctx context.Context, times repair.Span) (targetIndex, error) {
+	key := targetsKey{scope: scope.Of(ctx).String(), times: times}
 	if known := b.repair.targets[key]; known != nil {
 		return known, nil
 	}
@@ -278,9 +254,9 @@ func (b *batch) readTargets(ctx context.Context, times Period) (targetIndex, err
 }
 
 // eachTimeline calls fn for each series that a query with the scope of ctx would select.
-func (b *batch) eachTimeline(ctx context.Context, matchers []*labels.Matcher, times Period, fn func(labels.Labels, *targets.Timeline)) error {
+func (b *batch) eachTimeline(ctx context.Context, matchers []*labels.Matcher, times repair.Span, fn func(labels.Labels, *targets.Timeline)) error {
 	var reader targets.TimelineReader
-	return b.Engine.Queryable().Each(ctx, times.From.UnixMilli(), times.To.UnixMilli(), matchers, func(s storage.Series) error {
+	return b.Engine.Queryable().Each(ctx, times.From, times.To, matchers, func(s storage.Series) error {
 		timeline, err := reader.Read(s)
 		if err == nil {
 			fn(s.Labels(), &timeline)

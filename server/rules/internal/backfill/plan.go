@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/rules/internal/inputs"
 )
 
 // maxEvaluations allows about two years of 20 rules at an interval of 15 seconds.
@@ -51,7 +52,7 @@ type plannedRule struct {
 	namesakes []namesake
 	probes    []inputProbe
 	// timedInputs has the selectors that follow the evaluation time.
-	timedInputs []ruleInput
+	timedInputs []inputs.Selector
 	// back and ahead are how far the query reads before and after its evaluation time.
 	back, ahead time.Duration
 	ranged      bool // a range query gives the same results as instant queries

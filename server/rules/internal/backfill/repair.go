@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/strandline-db/strandline/server/rules/internal/repair"
+	"github.com/strandline-db/strandline/server/rules/internal/schedule"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -26,23 +28,12 @@ const (
 
 // Repair selects the slots of a group to recompute. Live evaluation must have finished them.
 type Repair struct {
-	Group    Group     // its Live is not used
-	Slot     time.Time // any of the slots, which can be those of an earlier group with the same rules
-	From, To time.Time
-	Rules    []RepairedRule // one per rule of Group
-	Missed   []Period       // sorted; the slots that live evaluation may have missed, also outside From and To
-	Client   string         // in the budget of reads; the default is Client
+	Group    Group         // its Live is not used
+	Part     repair.Part   // its slots can be those of an earlier group with the same rules
+	Rules    []repair.Rule // one per rule of Group
+	Missed   []repair.Span // sorted; the slots that live evaluation may have missed, also outside Part
+	Client   string        // in the budget of reads; the default is Client
 	Appender Appender
-}
-
-// RepairedRule is what live evaluation knows about a rule.
-type RepairedRule struct {
-	Since  time.Time // no earlier slot is repaired; zero if the rule is not repaired
-	Series []uint64  // model.HashKey of some series that it has written
-	// RevisedAt is the time before which the results are those of an earlier expression, or zero.
-	RevisedAt time.Time
-	// OtherSlots has one slot of each other group that has evaluated the rule.
-	OtherSlots []time.Time
 }
 
 // finishedSlots is the LiveGroup of a Repair.
@@ -50,34 +41,26 @@ type finishedSlots struct{ *Repair }
 
 // Slot implements LiveGroup.
 func (s finishedSlots) Slot(t time.Time) time.Time {
-	interval := s.Group.Interval
-	return t.Add(-(t.Sub(s.Repair.Slot)%interval + interval) % interval)
+	return schedule.Slots{Origin: time.UnixMilli(s.Part.Slot), Interval: s.Group.Interval}.At(t)
 }
 
 // NextSlot implements LiveGroup.
-func (s finishedSlots) NextSlot(context.Context) time.Time { return s.To.Add(s.Group.Interval) }
+func (s finishedSlots) NextSlot(context.Context) time.Time {
+	return time.UnixMilli(s.Part.To).Add(s.Group.Interval)
+}
 
 // Changed implements LiveGroup. A repair is canceled instead.
 func (finishedSlots) Changed() bool { return false }
 
 // RepairResult is valid even if the repair has failed.
 type RepairResult struct {
-	Written  int64
-	Warnings []string
-	// Series has, by rule, the hashes of the written series that did not exist before Repair.From.
+	repair.Outcome // without Failed
+	Written        int64
+	Warnings       []string
+	// Series has, by rule, the hashes of the written series that did not exist before Repair.Part.
 	Series [][]uint64
 	// OrderDependent reports, by rule, that it reads its own output or that of a later rule, and so was not repaired.
 	OrderDependent []bool
-	// Extended means that a series was added to the last slot, or ended there.
-	Extended bool
-	// Blocked covers the results that differ from a new evaluation, and were not replaced. Deleted means that a deletion is
-	// among the reasons.
-	Blocked Period
-	Deleted bool
-	// Undecided has the slots that need another repair from DecidedAt on: missed slots that remain gaps until an overdue input
-	// series counts as ended.
-	Undecided Period
-	DecidedAt time.Time
 }
 
 // repairState is the state of a repair across its batches.
@@ -88,7 +71,7 @@ type repairState struct {
 	own map[uint64]bool
 
 	started    time.Time
-	downtimes  []Period // Missed, joined where a series may have had no sample in between
+	downtimes  []repair.Span // Missed, joined where a series may have had no sample in between
 	deliveries map[deliveryKey]*delivery
 	targets    map[targetsKey]targetIndex
 }
@@ -98,19 +81,22 @@ func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 	state := &repairState{Repair: r, own: map[uint64]bool{}, started: s.host.Clock.Now()}
 	state.deliveries = map[deliveryKey]*delivery{}
 	state.targets = map[targetsKey]targetIndex{}
-	state.downtimes = joinPeriods(r.Missed, s.Engine.Options().LookbackDelta)
+	state.downtimes = joinSpans(r.Missed, s.Engine.Options().LookbackDelta.Milliseconds())
 	state.Series = make([][]uint64, len(r.Rules))
 	state.OrderDependent = make([]bool, len(r.Rules))
+
+	from := time.UnixMilli(r.Part.From)
+	to := time.UnixMilli(r.Part.To)
 	offset := r.Group.Offset
 	group := r.Group
 	group.Live = finishedSlots{r}
-	g := newPlannedGroup(&group, r.From.Add(-offset))
-	p := &planner{engine: s.Engine, start: r.From, candidates: g.rules, only: g.rules}
+	g := newPlannedGroup(&group, from.Add(-offset))
+	p := &planner{engine: s.Engine, start: from, candidates: g.rules, only: g.rules}
 	for i, rule := range g.rules {
-		if since := r.Rules[i].Since; since.IsZero() {
-			rule.from = r.To.Add(2*r.Group.Interval - offset) // after the last batch
-		} else if since.After(r.From) {
-			rule.from = since.Add(-offset)
+		if since := r.Part.Since[i]; since == 0 {
+			rule.from = to.Add(2*r.Group.Interval - offset) // after the last batch
+		} else if since > r.Part.From {
+			rule.from = time.UnixMilli(since).Add(-offset)
 		}
 		for _, hash := range r.Rules[i].Series {
 			state.own[hash] = true
@@ -119,7 +105,8 @@ func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 			return RepairResult{}, err
 		}
 	}
-	p.add(g, r.To.Add(-offset), r.To)
+	p.add(g, to.Add(-offset), to)
+
 	j := &job{Service: s, plan: &p.plan, recompute: true, repair: state}
 	err := j.execute(ctx)
 	state.Written = j.mu.status.SamplesWritten
@@ -138,8 +125,8 @@ func (r *repairState) noteBlocked(all *skippedResults) {
 			continue
 		}
 
-		r.Blocked.extend(time.UnixMilli(x.first).Add(r.Group.Offset))
-		r.Blocked.extend(time.UnixMilli(x.last).Add(r.Group.Offset))
+		offset := r.Group.Offset.Milliseconds()
+		r.Blocked = r.Blocked.Union(repair.Span{From: x.first + offset, To: x.last + offset})
 		r.Deleted = r.Deleted || x.obstacle.reason == inputDeleted
 	}
 }
@@ -147,7 +134,6 @@ func (r *repairState) noteBlocked(all *skippedResults) {
 // withoutOtherSlots removes the stored samples between two steps that the rule has written in another group or with another
 // definition. They are no sign of another writer. Their times are relative to step -1.
 func (b *batch) withoutOtherSlots(r *plannedRule, samples []promql.FPoint) []promql.FPoint {
-	known := b.repair.Rules[r.index]
 	interval := b.group.spec.Interval.Milliseconds()
 	origin := b.timeOf(-1).Add(b.group.spec.Offset).UnixMilli()
 	return slices.DeleteFunc(samples, func(p promql.FPoint) bool {
@@ -156,8 +142,7 @@ func (b *batch) withoutOtherSlots(r *plannedRule, samples []promql.FPoint) []pro
 		}
 
 		slot := origin + p.T
-		isSlotOf := func(other time.Time) bool { return (slot-other.UnixMilli())%interval == 0 }
-		return slot < known.Since.UnixMilli() || slices.ContainsFunc(known.OtherSlots, isSlotOf)
+		return slot < b.repair.Part.Since[r.index] || b.repair.Rules[r.index].HasSlot(slot, interval)
 	})
 }
 
@@ -175,14 +160,6 @@ func (r *repairState) noteInitial(results promql.Vector) {
 	for i := range results {
 		key = model.AppendKey(key[:0], results[i].Metric)
 		r.own[model.HashKey(key)] = true
-	}
-}
-
-// noteUndecided adds a slot to RepairResult.Undecided.
-func (r *repairState) noteUndecided(slot, decidedAt time.Time) {
-	r.Undecided.extend(slot)
-	if decidedAt.After(r.DecidedAt) {
-		r.DecidedAt = decidedAt
 	}
 }
 
@@ -269,7 +246,7 @@ func (b *batch) exactSteps(metric string) []bool {
 
 // isRevised reports whether a repair evaluates a step at which the rule had an earlier expression.
 func (b *batch) isRevised(r *plannedRule, step int) bool {
-	return b.repair != nil && b.timeOf(step).Add(b.group.spec.Offset).Before(b.repair.Rules[r.index].RevisedAt)
+	return b.repair != nil && b.timeOf(step).Add(b.group.spec.Offset).UnixMilli() < b.repair.Rules[r.index].Revised.To
 }
 
 // isEmptyRevision reports whether a new expression returns nothing at such a step. It may have a typo, so it must not remove the

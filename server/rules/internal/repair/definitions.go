@@ -49,6 +49,12 @@ func (r *Rule) firstRepairable() int64 {
 	return first
 }
 
+// HasSlot reports whether one of the groups that have evaluated the rule at an interval has a slot at t.
+func (r *Rule) HasSlot(t, interval int64) bool {
+	isSlotOf := func(s Span) bool { return !s.Empty() && (t-s.From)%interval == 0 }
+	return (t-r.Since)%interval == 0 || isSlotOf(r.Revised) || slices.ContainsFunc(r.Moved, isSlotOf)
+}
+
 // lifetime returns the time from the rule's first result with any definition until its end.
 func (r *Rule) lifetime(end int64) Span {
 	return r.Edited.Union(Span{From: r.firstRepairable(), To: end})

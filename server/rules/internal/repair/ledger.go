@@ -31,6 +31,9 @@ type Span struct {
 // Empty reports whether s is the zero value.
 func (s Span) Empty() bool { return s == Span{} }
 
+// Contains reports whether a slot is in the span.
+func (s Span) Contains(slot int64) bool { return s.From <= slot && slot <= s.To }
+
 // Union returns the smallest span that covers both.
 func (s Span) Union(other Span) Span {
 	switch {
@@ -294,7 +297,7 @@ type Outcome struct {
 	// Blocked has the slots that differ, but could not be overwritten. Deleted means that a deletion is among the reasons.
 	Blocked Span
 	Deleted bool
-	// Postponed has the slots that must be repaired again at PostponedUntil.
+	// Postponed has the slots that stay gaps until an overdue input series counts as ended at PostponedUntil.
 	Postponed      Span
 	PostponedUntil int64
 }

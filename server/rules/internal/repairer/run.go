@@ -78,15 +78,19 @@ func (r *Run) repair(ctx context.Context, o *Options) {
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
 
-	ctx, base := r.rules.Prepare(ctx)
-	if base == nil {
+	ctx, request := r.rules.Prepare(ctx)
+	if request == nil {
 		return
 	}
 
 	task := r.Start(o.Clock.Now().UnixMilli())
+	request.Rules = task.Rules
+	request.Missed = task.Missed
+
 	var outcome repair.Outcome
 	for _, part := range task.Parts {
-		res, err := o.Evaluator.Repair(ctx, requestFor(*base, task, part))
+		request.Part = part
+		res, err := o.Evaluator.Repair(ctx, request)
 		for i, hashes := range res.Series {
 			r.AddSeries(i, hashes, len(hashes))
 		}
@@ -96,7 +100,7 @@ func (r *Run) repair(ctx context.Context, o *Options) {
 			r.logResult(part.Span, res, err)
 		}
 
-		outcome = combine(outcome, res)
+		outcome = combine(outcome, res.Outcome)
 		if err != nil {
 			outcome.Failed = true
 			break
@@ -105,54 +109,14 @@ func (r *Run) repair(ctx context.Context, o *Options) {
 	r.Finish(task, outcome, o.Clock.Now().UnixMilli())
 }
 
-// requestFor completes a request for one part of a task.
-func requestFor(request backfill.Repair, task repair.Task, part repair.Part) *backfill.Repair {
-	request.Slot = time.UnixMilli(part.Slot)
-	request.From = time.UnixMilli(part.From)
-	request.To = time.UnixMilli(part.To)
-	request.Missed = periodsOf(task.Missed)
-
-	for i, rule := range task.Rules {
-		known := backfill.RepairedRule{Series: rule.Series, OtherSlots: []time.Time{time.UnixMilli(rule.Since)}}
-		for _, moved := range rule.Moved {
-			known.OtherSlots = append(known.OtherSlots, time.UnixMilli(moved.From))
-		}
-		if !rule.Revised.Empty() {
-			known.RevisedAt = time.UnixMilli(rule.Revised.To)
-			known.OtherSlots = append(known.OtherSlots, time.UnixMilli(rule.Revised.From))
-		}
-		if part.Since[i] != 0 {
-			known.Since = time.UnixMilli(part.Since[i])
-		}
-		request.Rules = append(request.Rules, known)
-	}
-	return &request
-}
-
-// combine adds the result of the next part to an outcome.
-func combine(o repair.Outcome, res backfill.RepairResult) repair.Outcome {
-	o.Extended = res.Extended
-	o.Blocked = o.Blocked.Union(spanOf(res.Blocked))
-	o.Deleted = o.Deleted || res.Deleted
-	if !res.DecidedAt.IsZero() {
-		o.Postponed = o.Postponed.Union(spanOf(res.Undecided))
-		o.PostponedUntil = max(o.PostponedUntil, res.DecidedAt.UnixMilli())
-	}
+// combine adds the outcome of the next part to that of the previous ones.
+func combine(o, next repair.Outcome) repair.Outcome {
+	o.Extended = next.Extended
+	o.Blocked = o.Blocked.Union(next.Blocked)
+	o.Deleted = o.Deleted || next.Deleted
+	o.Postponed = o.Postponed.Union(next.Postponed)
+	o.PostponedUntil = max(o.PostponedUntil, next.PostponedUntil)
 	return o
-}
-
-func periodsOf(spans []repair.Span) (periods []backfill.Period) {
-	for _, s := range spans {
-		periods = append(periods, backfill.Period{From: time.UnixMilli(s.From), To: time.UnixMilli(s.To)})
-	}
-	return periods
-}
-
-func spanOf(p backfill.Period) repair.Span {
-	if p.From.IsZero() {
-		return repair.Span{}
-	}
-	return repair.Span{From: p.From.UnixMilli(), To: p.To.UnixMilli()}
 }
 
 func (r *Run) logResult(slots repair.Span, res backfill.RepairResult, err error) {
