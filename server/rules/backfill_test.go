@@ -454,7 +454,8 @@ func TestBackfillReportsIncompleteResults(t *testing.T) {
 			withHistory(t, nil, func(h *history, req BackfillRequest) {
 				groups, writes := h.catalog.Groups(), 0
 				h.onWrite = func(*model.Batch) ([]model.Rejection, error) {
-					if writes++; writes > 1 {
+					writes++
+					if writes > 1 {
 						return nil, nil
 					}
 					defer time.Sleep(3 * time.Second) // for several progress reports

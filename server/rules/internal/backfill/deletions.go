@@ -104,30 +104,18 @@ func (b *batch) markDeleted(r *plannedRule, obstacles []obstacle) {
 	}
 }
 
-// deletedRange is a deletion with its parsed selectors.
-type deletedRange struct {
-	series     *scope.Scope
-	minT, maxT int64
-}
-
-type deletedRanges []deletedRange
-
-// deletedResults returns the deletions that can have removed results of the batch.
-func (b *batch) deletedResults() (ranges deletedRanges) {
+// omitDeletedResults discards the buffered samples that would restore deleted results.
+func (b *batch) omitDeletedResults() {
 	for _, d := range b.deletions() {
-		if d.MaxT >= b.timeOf(0).UnixMilli() {
-			series, _ := scope.FromString(d.Series) // nil matches all series
-			ranges = append(ranges, deletedRange{series: series, minT: d.MinT, maxT: d.MaxT})
+		if d.MaxT < b.timeOf(0).UnixMilli() {
+			continue
 		}
-	}
-	return ranges
-}
 
-// removeFrom discards the buffered samples of a series that have been deleted.
-func (ranges deletedRanges) removeFrom(key string, s *batchSeries) {
-	for _, d := range ranges {
-		if d.series.Matches(model.LabelsOf(key)) {
-			s.retain(func(sample promql.Sample) bool { return sample.T < d.minT || sample.T > d.maxT })
+		deleted, _ := scope.FromString(d.Series) // nil matches all series
+		for key, s := range b.series {
+			if deleted.Matches(model.LabelsOf(key)) {
+				s.retain(func(sample promql.Sample) bool { return sample.T < d.MinT || sample.T > d.MaxT })
+			}
 		}
 	}
 }

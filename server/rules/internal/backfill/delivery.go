@@ -73,18 +73,6 @@ type deliveryKey struct {
 	downtime int
 }
 
-// joinSpans merges the sorted spans that are less than a distance apart.
-func joinSpans(spans []repair.Span, distance int64) (joined []repair.Span) {
-	for _, s := range spans {
-		if last := len(joined) - 1; last >= 0 && s.From-joined[last].To < distance {
-			joined[last].To = s.To
-		} else {
-			joined = append(joined, s)
-		}
-	}
-	return joined
-}
-
 // lacksInput reports whether a sample of s.rule would fill a missed slot for which its input was not delivered.
 func (b *batch) lacksInput(ctx context.Context, key string, s *batchSeries, sample promql.Sample) (bool, error) {
 	step := b.stepAt(sample.T)

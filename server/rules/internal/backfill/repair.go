@@ -81,7 +81,7 @@ func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 	state := &repairState{Repair: r, own: map[uint64]bool{}, started: s.host.Clock.Now()}
 	state.deliveries = map[deliveryKey]*delivery{}
 	state.targets = map[targetsKey]targetIndex{}
-	state.downtimes = joinSpans(r.Missed, s.Engine.Options().LookbackDelta.Milliseconds())
+	state.downtimes = repair.Join(r.Missed, s.Engine.Options().LookbackDelta.Milliseconds())
 	state.Series = make([][]uint64, len(r.Rules))
 	state.OrderDependent = make([]bool, len(r.Rules))
 
@@ -201,8 +201,9 @@ func (b *batch) readsLaterResults(r *plannedRule) bool {
 // completeRepair follows the selection of a rule's writes. It withdraws the results that were computed from incomplete
 // input and are no longer returned, and keeps deleted results from returning.
 func (b *batch) completeRepair(r *plannedRule) {
+	b.omitDeletedResults()
+
 	exact := b.exactSteps(r.spec.Name)
-	deleted := b.deletedResults()
 	for key, s := range b.series {
 		if s.rule == nil || s.rule.spec.Name != r.spec.Name {
 			continue
@@ -213,7 +214,6 @@ func (b *batch) completeRepair(r *plannedRule) {
 			continue
 		}
 		withdrawn := b.withdraw(s, exact)
-		deleted.removeFrom(key, s)
 		if withdrawn || !remembered && len(s.t)+len(s.hist) > 0 {
 			b.repair.Series[r.index] = append(b.repair.Series[r.index], hash)
 			remembered = true

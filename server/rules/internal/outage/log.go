@@ -20,6 +20,8 @@ const (
 	recoveryInterval = time.Second
 	// maxStep is the duration of one step of Log.Watch beyond which the process must have been paused.
 	maxStep = 3 * probeInterval
+	// maxPeriods limits the ended periods in a History.
+	maxPeriods = 16
 	// availableFile is an empty file whose modification time is that of the last successful check.
 	availableFile = "last-available"
 	// interruptedFile is an empty file whose modification time is the start of Log.Interruption. It exists until
@@ -40,8 +42,8 @@ type Log struct {
 		interruptedAt time.Time
 		// recordedFrom is the start of the period in the last call of Record.
 		recordedFrom time.Time
-		// ended has the latest periods, newest first. An array keeps Log comparable, as rules.Outages must be.
-		ended [16]Period
+		// ended has the latest periods, newest first.
+		ended []Period
 		// step is when Watch began its current step. It has no monotonic reading, because that clock can stop while a
 		// machine is suspended.
 		step  time.Time
@@ -132,8 +134,8 @@ func (l *Log) beginStep(c clock.Clock) time.Time {
 		l.recordFailureLocked(l.mu.step)
 		l.mu.resumedAt = now
 	}
-	if latest := &l.mu.ended[0]; latest.End.After(now) { // The clock was set back.
-		latest.End = now.Round(0)
+	if len(l.mu.ended) > 0 && l.mu.ended[0].End.After(now) { // The clock was set back.
+		l.mu.ended[0].End = now.Round(0)
 	}
 
 	if l.mu.startedAt.IsZero() {
@@ -191,7 +193,7 @@ func (l *Log) recordSuccess(t time.Time) (dir string, interruptedAt time.Time) {
 	}
 	l.mu.last = t
 
-	if t.Sub(l.mu.ended[0].End) > MaxResumeTime {
+	if len(l.mu.ended) == 0 || t.Sub(l.mu.ended[0].End) > MaxResumeTime {
 		l.mu.interruptedAt = time.Time{}
 	}
 	return l.mu.dir, l.mu.interruptedAt
@@ -220,8 +222,7 @@ func (l *Log) endOutage(t time.Time) {
 			list[0].Start = earlier.Start
 		}
 	}
-	clear(l.mu.ended[:])
-	copy(l.mu.ended[:], list)
+	l.mu.ended = list[:min(len(list), maxPeriods)]
 }
 
 // touch sets the modification time of a file, which it creates if necessary.
@@ -250,12 +251,7 @@ func (l *Log) History() (h History) {
 	} else if l.pausedLocked() {
 		h = append(h, Period{Start: l.mu.step})
 	}
-	for _, p := range l.mu.ended {
-		if !p.Ongoing() {
-			h = append(h, p)
-		}
-	}
-	return h
+	return append(h, l.mu.ended...)
 }
 
 // Interruption returns the latest period, together with the earlier ones after which series have had no time to resume.

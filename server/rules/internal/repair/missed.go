@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// maxMissedSpans limits Record.Missed. Above it, the evaluated slots between the two closest spans also count as missed.
+	// maxMissedSpans limits Record.Missed. Above it, the evaluated slots between the two oldest spans also count as missed.
 	maxMissedSpans = 16
 	// maxMissedLead is how long before the window a span can start. Only the samples before it show which series it has interrupted.
 	maxMissedLead = 24 * 3600 * second
@@ -22,26 +22,23 @@ func (l *Ledger) addMissedLocked(added Span, now int64) {
 	all := append(l.mu.missed, added)
 	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
 
-	for len(all) > 1 {
-		i := closestPair(all)
-		adjacent := all[i+1].From <= all[i].To+1
-		if !adjacent && len(all) <= maxMissedSpans {
-			break
-		}
-		all = slices.Replace(all, i, i+2, all[i].Union(all[i+1]))
+	all = Join(all, 1)
+	if len(all) > maxMissedSpans {
+		all = slices.Replace(all, 0, 2, all[0].Union(all[1]))
 	}
 	l.mu.missed = all
 }
 
-// closestPair returns the index of the span that is closest to the next one.
-func closestPair(sorted []Span) (closest int) {
-	distance := func(i int) int64 { return sorted[i+1].From - sorted[i].To }
-	for i := range len(sorted) - 1 {
-		if distance(i) < distance(closest) {
-			closest = i
+// Join merges the sorted spans that are at most a distance apart.
+func Join(spans []Span, distance int64) (joined []Span) {
+	for _, s := range spans {
+		if last := len(joined) - 1; last >= 0 && s.From-joined[last].To <= distance {
+			joined[last] = joined[last].Union(s)
+		} else {
+			joined = append(joined, s)
 		}
 	}
-	return closest
+	return joined
 }
 
 // expireMissedLocked discards the spans that no repair can reach.
