@@ -3,10 +3,8 @@ package rules
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
 	"github.com/strandline-db/strandline/server/rules/internal/repairer"
@@ -59,24 +57,17 @@ func (o *Options) repairState() repairer.State {
 	return repairer.Available
 }
 
-// repairedRules implements repairer.Rules.
-type repairedRules struct {
-	spec   *GroupSpec
-	o      *Options
-	access *atomic.Pointer[auth.Access]
-}
-
-// Prepare implements repairer.Rules.
-func (r repairedRules) Prepare(ctx context.Context) (context.Context, *backfill.Repair) {
-	access := r.access.Load()
+// prepareRepair implements repairer.PrepareFunc. The group must have its ledger.
+func (g *group) prepareRepair(ctx context.Context) (context.Context, *backfill.Repair) {
+	access := g.ledger.Load().access.Load()
 	if access == nil {
 		return ctx, nil
 	}
 
-	source := arrival.Source{Group: r.spec.id(), Offset: r.spec.Offset, Repair: true}
-	return r.o.contextOf(ctx, access), &backfill.Repair{
-		Group:    liveGroup{spec: r.spec, access: access}.snapshot(time.Time{}),
-		Client:   r.spec.party().Client(),
-		Appender: r.o.Arrivals.observing(r.o.Appender, source),
+	source := arrival.Source{Group: g.spec.id(), Offset: g.spec.Offset, Repair: true}
+	return g.o.contextOf(ctx, access), &backfill.Repair{
+		Group:    liveGroup{spec: g.spec, access: access}.snapshot(time.Time{}),
+		Client:   g.spec.party().Client(),
+		Appender: g.o.Arrivals.observing(g.o.Appender, source),
 	}
 }

@@ -45,8 +45,7 @@ func (g *group) openLedger(ctx context.Context) {
 
 	saved := repairer.Load(g.o.Store, g.spec.id())
 	ledger := repair.NewLedger(g.spec.schedule(), g.o.RepairWindow, definitions, saved, g.next.UnixMilli(), g.o.Clock.Now().UnixMilli())
-	l := &groupLedger{}
-	l.Run = repairer.NewRun(ctx, ledger, repairedRules{spec: g.spec, o: g.o, access: &l.access}, g.log)
+	l := &groupLedger{Run: repairer.NewRun(ctx, ledger, g.prepareRepair, g.log)}
 	l.access.Store(access)
 	g.ledger.Store(l)
 }

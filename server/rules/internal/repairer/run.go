@@ -13,19 +13,16 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Rules are the recording rules of a running group.
-type Rules interface {
-	// Prepare returns a new request without its slots and Rules, and a context with the scope and the quotas of the group.
-	// The request is nil while the group is suspended. It is called concurrently with live evaluation.
-	Prepare(context.Context) (context.Context, *backfill.Repair)
-}
+// PrepareFunc returns a new request without its slots and Rules, and a context with the scope and the quotas of the group.
+// The request is nil while the group is suspended. It is called concurrently with live evaluation.
+type PrepareFunc func(context.Context) (context.Context, *backfill.Repair)
 
 // Run is the state of a group from its start on this node until it stops or changes. It is safe for concurrent use.
 type Run struct {
 	*repair.Ledger
-	ctx   context.Context
-	rules Rules
-	log   *slog.Logger
+	ctx     context.Context
+	prepare PrepareFunc
+	log     *slog.Logger
 	// orderDependent is from the last backfill.RepairResult.
 	orderDependent atomic.Pointer[[]bool]
 
@@ -35,8 +32,8 @@ type Run struct {
 }
 
 // NewRun returns the Run of a group that stops when ctx ends.
-func NewRun(ctx context.Context, ledger *repair.Ledger, rules Rules, log *slog.Logger) *Run {
-	return &Run{Ledger: ledger, ctx: ctx, rules: rules, log: log}
+func NewRun(ctx context.Context, ledger *repair.Ledger, prepare PrepareFunc, log *slog.Logger) *Run {
+	return &Run{Ledger: ledger, ctx: ctx, prepare: prepare, log: log}
 }
 
 // IsOrderDependent reports whether the last repair has skipped the recording rule at an index, because it reads its own
@@ -78,7 +75,7 @@ func (r *Run) repair(ctx context.Context, o *Options) {
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
 
-	ctx, request := r.rules.Prepare(ctx)
+	ctx, request := r.prepare(ctx)
 	if request == nil {
 		return
 	}
