@@ -2,6 +2,7 @@ package inputs
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,10 @@ import (
 // maxFollowedRules limits the recording rules whose inputs count as those of one rule. It applies to each owner separately, so
 // that the rules of one team cannot displace those of another.
 const maxFollowedRules = 256
+
+// anyTargetQuery stands in for the rules beyond that limit. Their input is unknown, so every target in their scope can affect
+// every result.
+const anyTargetQuery = "sum(count_over_time(up[5m]))"
 
 // Evaluation is one evaluation of a rule.
 type Evaluation struct {
@@ -113,12 +118,23 @@ func inheritedMatchers(matchers []*labels.Matcher, binding Binding) []*labels.Ma
 }
 
 func (r *resolver) addRecorders(d *Dependency) {
+	standIns := map[string]Evaluation{}
 	for _, e := range r.recorders(d) {
 		d.Recorded = true
-		isCycle := slices.Contains(r.path, e.Query)
-		if owner := d.ownerOf(e); !isCycle && r.followed[owner] < maxFollowedRules {
+		owner := d.ownerOf(e)
+		switch {
+		case slices.Contains(r.path, e.Query): // a cycle
+		case r.followed[owner] < maxFollowedRules:
 			r.followed[owner]++
 			r.addRule(e, d)
+		case !slices.Contains(r.path, anyTargetQuery): // A rule can record up.
+			key := owner + e.Reads.String()
+			previous := standIns[key]
+			standIns[key] = Evaluation{Query: anyTargetQuery, At: d.At, Lag: max(previous.Lag, e.Lag), Reads: e.Reads, Results: append(previous.Results, e.Results...)}
 		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(standIns)) {
+		r.addRule(standIns[key], d)
 	}
 }
