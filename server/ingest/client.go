@@ -21,6 +21,16 @@ type client struct {
 	importMode importMode
 	isOperator bool   // an admin without a scope
 	address    uint64 // see addressOf; localAddress without HTTP
+
+	team, credential string
+	// isContinuous means that it is expected to keep writing. Imports, pushes, queues and scrapes are not.
+	isContinuous bool
+}
+
+// SenderObserver learns which senders are writing.
+type SenderObserver interface {
+	// Observe is called concurrently with each batch that a continuous sender has stored. It must not block, or retain the batch.
+	Observe(team, credential string, within *scope.Scope, b *model.Batch, rejected []model.Rejection)
 }
 
 // importMode specifies how the old series of a write are limited.
@@ -42,6 +52,10 @@ func clientOfRequest(rc *fasthttp.RequestCtx) client {
 		importMode: importModeOf(rc),
 		isOperator: id.Role == auth.Admin && id.Scope == nil,
 		address:    addressOf(rc),
+
+		team:         id.Team,
+		credential:   id.Name,
+		isContinuous: importModeOf(rc) == notImported,
 	}
 }
 

@@ -47,6 +47,8 @@ type Options struct {
 	ImportAppender Appender
 	// PushGroups keeps the groups of Pushgateway clients. Without it, their samples are stored only once.
 	PushGroups *pushgroups.Service
+	// SenderObserver is optional.
+	SenderObserver SenderObserver
 	// Gate is optional.
 	Gate Gate
 	// Clock supplies the timestamp of samples that have none. Default: the system clock.

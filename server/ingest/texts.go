@@ -49,6 +49,7 @@ func (h *Handler) writeText(ctx *fasthttp.RequestCtx, isImport bool) {
 			if isImport {
 				r.appender = h.o.ImportAppender
 				r.source = notLive
+				r.client.isContinuous = false
 			}
 
 			err := r.storeText(ctx.PostBody(), params)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
@@ -70,22 +69,8 @@ func NewAlerts(s *Spec, env *Environment) *Alerts {
 
 func labelKey(ls labels.Labels) string { return string(ls.Bytes(nil)) }
 
-// Evaluate queries the expression at ts minus offset, and updates the alerts. It returns the samples of ALERTS and
-// ALERTS_FOR_STATE. More than limit alerts are an error that discards all of them; 0 means no limit.
-func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int) (promql.Vector, error) {
-	e := evidence.Evaluation{At: ts, Offset: offset, For: r.spec.For, Next: ts}
-	check := &evidence.Check{Evaluation: e}
-	if recent, ok := r.env.Outages.recent(ts.Add(-offset)); ok {
-		check = evidence.AssumeOutage(e, r.env.Outages.history(), recent)
-	}
-
-	if err := r.evaluate(ctx, check, limit); err != nil {
-		return nil, err
-	}
-	return r.samples(ts.Add(-offset).UnixMilli()), nil
-}
-
-// evaluate queries the expression, and moves each alert to its next state.
+// evaluate queries the expression, and moves each alert to its next state. More than limit alerts are an error that
+// discards all of them; 0 means no limit.
 func (r *Alerts) evaluate(ctx context.Context, check *evidence.Check, limit int) error {
 	returned, err := r.queryAfterInspection(ctx, check, limit)
 	if err != nil {
@@ -271,30 +256,6 @@ func (r *Alerts) sortedEntries(keep func(*alertstate.Entry) bool) []alertstate.E
 	return list
 }
 
-// isEvaluated reports whether an entry is known to be an alert of its rule.
-func isEvaluated(e *alertstate.Entry) bool { return e.State != Unknown }
-
-// All returns the instances, including the resolved ones, sorted by labels.
-func (r *Alerts) All() []Alert { return alertsOf(r.sortedEntries(isEvaluated)) }
-
-// Active returns the pending and firing instances, sorted by labels.
-func (r *Alerts) Active() []Alert { return alertsOf(r.sortedEntries((*alertstate.Entry).IsActive)) }
-
-func alertsOf(entries []alertstate.Entry) []Alert {
-	list := make([]Alert, len(entries))
-	for i := range entries {
-		list[i] = entries[i].Alert
-	}
-	return list
-}
-
-// Put adds instances from an earlier run. They replace those with the same labels.
-func (r *Alerts) Put(list []Alert) {
-	for _, a := range list {
-		r.put(alertstate.Entry{Alert: a})
-	}
-}
-
 func (r *Alerts) put(list ...alertstate.Entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -308,7 +269,10 @@ func (r *Alerts) Replace(list []Alert) {
 	r.mu.Lock()
 	r.mu.entries = make(map[string]*alertstate.Entry, len(list))
 	r.mu.Unlock()
-	r.Put(list)
+
+	for _, a := range list {
+		r.put(alertstate.Entry{Alert: a})
+	}
 }
 
 // state returns the most urgent state of the instances.

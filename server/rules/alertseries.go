@@ -12,10 +12,12 @@ import (
 const (
 	alertsMetric   = "ALERTS"
 	forStateMetric = "ALERTS_FOR_STATE"
+	noDataMetric   = "ALERTS_NO_DATA" // one sample for a firing alert whose hold has ended
 	stateLabel     = "alertstate"
 )
 
-// samples returns the samples of ALERTS and ALERTS_FOR_STATE for the active alerts.
+// samples returns the samples of ALERTS and ALERTS_FOR_STATE for the active alerts, and of ALERTS_NO_DATA for those that
+// have just ended.
 func (r *Alerts) samples(t int64) (out promql.Vector) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -23,12 +25,14 @@ func (r *Alerts) samples(t int64) (out promql.Vector) {
 	for _, e := range r.mu.entries {
 		if e.IsActive() {
 			out = append(out, r.stateSample(&e.Alert, t), r.forSample(&e.Alert, t))
+		} else if e.EndedWithoutData {
+			out = append(out, r.sample(noDataMetric, &e.Alert, t, 1))
 		}
 	}
 	return out
 }
 
-// sample builds one of the two series of an alert; nil: of the rule.
+// sample builds one of the series of an alert; nil: of the rule.
 func (r *Alerts) sample(metric string, a *Alert, t int64, v float64) promql.Sample {
 	lb := labels.NewBuilder(r.spec.Labels)
 	if a != nil {

@@ -78,7 +78,7 @@ func (a observingAppender) isImport(ctx context.Context, b *model.Batch) bool {
 func (a observingAppender) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	res, err := a.next.Append(ctx, b)
 	if err == nil && b != nil && !a.isImport(ctx, b) {
-		a.arrivals.tracker.Observe(b, res.Rejected, a.from, a.arrivals.outages.Load().history().RecoveredAt(a.arrivals.clock.Now()))
+		a.arrivals.tracker.Observe(b, res.Rejected, a.from, a.arrivals.outages.Load().RecoveredAt(a.arrivals.clock.Now()))
 	}
 	return res, err
 }

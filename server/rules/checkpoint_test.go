@@ -79,7 +79,7 @@ func (p *process) sampleGroup() *group {
 	const m = time.Minute
 	summary := labels.FromStrings("summary", "<down>")
 	g := p.emptyGroup()
-	g.rules[0].alerts.Put([]Alert{
+	g.rules[0].alerts.Replace([]Alert{
 		{State: Firing, Labels: sampleLabels("a"), Annotations: summary, Value: 1.5,
 			ActiveAt: ago(20 * m), FiredAt: ago(15 * m), KeepFiringSince: ago(2 * m), LastSentAt: ago(m), ValidUntil: ago(-3 * m)},
 		{State: Inactive, Labels: sampleLabels("c"), Annotations: summary, Value: 2,
@@ -206,7 +206,7 @@ func TestFileOfBuiltInAlerts(t *testing.T) {
 			"pending instance=b summary=<down> active=-3m0s evaluated=-1m0s unknown=-1m0s",
 		}, describeAlerts(g))
 
-		g.rules[0].alerts.Put([]Alert{{State: Inactive, Labels: sampleLabels("a"), FiredAt: ago(time.Hour), ResolvedAt: ago(0)}})
+		g.rules[0].alerts.put(alertstate.Entry{Alert: Alert{State: Inactive, Labels: sampleLabels("a"), FiredAt: ago(time.Hour), ResolvedAt: ago(0)}})
 		g.saveCheckpoint(p.t.Context())
 		text, err := os.ReadFile(file)
 		require.NoError(p.t, err)

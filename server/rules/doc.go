@@ -13,6 +13,7 @@
 //  2. Strandline accepts out-of-order samples, and the last write for a timestamp wins. A stale
 //     marker is therefore skipped where Prometheus' storage would reject it.
 //  3. A silent sender or an outage of the storage does not resolve alerts or let them expire (missingsamples.go, renew.go).
+//     An alert that ends while its samples are still missing writes one sample of ALERTS_NO_DATA.
 //  4. A group waits for late input (arrivals.go, schedule.go), and its recorded results are repaired after late samples
 //     and missed evaluations (repair.go, internal/repairer). A repair leaves a gap where an outage has lost their input.
 //

@@ -28,7 +28,6 @@ type Environment struct {
 	// ExternalLabels are known to templates; nil: none.
 	ExternalLabels func() labels.Labels
 	Logger         *slog.Logger
-	Outages        *Outages  // nil: alerts end as soon as their expression does not return them
 	untrusted      bool      // see GroupSpec
 	partialQuery   QueryFunc // see Partial
 }

@@ -134,6 +134,9 @@ type alertJSON struct {
 	// HeldSince is set while missing samples keep the alert in its state. HeldBy has the labels of their sender, or "Strandline".
 	HeldSince time.Time `json:"heldSince,omitzero"`
 	HeldBy    string    `json:"heldBy,omitempty"`
+	// SilentSince is the last sample before the missing ones, and HeldUntil the latest end of the hold. Each can be unknown.
+	SilentSince time.Time `json:"silentSince,omitzero"`
+	HeldUntil   time.Time `json:"heldUntil,omitzero"`
 	// CannotSilence is set for a client with a scope that can see the alert, but does not own it.
 	CannotSilence bool `json:"cannotSilence,omitempty"`
 }
@@ -229,6 +232,8 @@ func alertsJSON(alerts *Alerts) []alertJSON {
 			KeepFiringSince: e.KeepFiringSince, Value: strconv.FormatFloat(e.Value, 'e', -1, 64), HeldBy: e.HeldBy}
 		if e.HeldBy != "" {
 			out[i].HeldSince = e.UnknownSince
+			out[i].SilentSince = e.SilentSince
+			out[i].HeldUntil = e.HeldUntil
 		}
 	}
 	return out

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/server/rules/internal/statepool"
+	"github.com/strandline-db/strandline/server/rules/internal/targets"
 	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 )
 
@@ -25,6 +26,7 @@ type Manager struct {
 	pool          *statepool.Pool // nil: no limit
 	slots         *ruleSlots
 	monitor       *evidence.Monitor   // nil without Options.Outages
+	targets       *targets.Tracker    // likewise
 	teamMetrics   teamresults.Metrics // set by the Catalog
 	ctx           context.Context
 	cancel        context.CancelFunc
@@ -73,15 +75,10 @@ func New(o *Options) (*Manager, error) {
 	}
 	m.mu.groups = map[string]*running{}
 	m.mu.released = map[string]*group{}
-	if opts.Registerer != nil {
-		if err := opts.Registerer.Register(newHeldCollector(m.list)); err != nil {
-			return nil, err
-		}
-	}
 
 	opts.Outages.log().Resume(opts.StateDir)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.monitor = m.startMonitor()
+	m.startMonitor()
 	m.done.Go(m.control)
 	m.done.Go(m.renew)
 	if opts.Cluster != nil {

@@ -140,6 +140,7 @@ func (p *process) open() {
 	q := EngineQuery(p.engine, "rules")
 	var err error
 	p.m, err = p.newManager(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
+		SenderOf: func(target labels.Labels) labels.Labels { return target.MatchLabels(true, "cluster") },
 		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg, StateDir: p.dir, Clock: &p.clock,
 		Starting:       p.starting.Load,
 		SkippedTargets: func() []labels.Labels { return *p.skipped.Load() },

@@ -29,24 +29,32 @@ const defaultLookback = 5 * time.Minute
 // negligibleWait lets a group with an interval of maxWait postpone an alert once, unless its input is late too.
 const negligibleWait = 2 * time.Second
 
-// startMonitor returns nil without Options.Outages. Its goroutines end with the Manager.
-func (m *Manager) startMonitor() *evidence.Monitor {
+// startMonitor does nothing without Options.Outages. Its goroutines end with the Manager.
+func (m *Manager) startMonitor() {
 	o := m.o
 	if o.Outages == nil {
-		return nil
+		return
 	}
 
-	tracker := targets.New(targets.Options{Select: o.selector(fair.Party{}, "silent targets"), Grace: o.Outages.Grace, Clock: o.Clock, Logger: o.Logger})
-	monitor := evidence.NewMonitor(evidence.Options{
+	m.targets = targets.New(targets.Options{Select: o.selector(fair.Party{}, "silent targets"), Grace: o.Outages.Grace, Clock: o.Clock, Logger: o.Logger})
+	m.monitor = evidence.NewMonitor(evidence.Options{
 		Outages: o.Outages.log(), Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace,
 		// The table is shared, so it must not be read with the scope of a rule.
-		Targets: func() *targets.Table { return tracker.Current(m.ctx) },
-		Skipped: o.SkippedTargets, Discovering: o.Starting, Clock: o.Clock, Logger: o.Logger,
+		Targets:  func() *targets.Table { return m.targets.Current(m.ctx) },
+		SenderOf: o.SenderOf, Skipped: o.SkippedTargets, Discovering: o.Starting, Clock: o.Clock, Logger: o.Logger,
 	})
 
-	m.done.Go(func() { tracker.Run(m.ctx, m.hasAlertingRules) })
-	m.done.Go(func() { monitor.WatchDiscovery(m.ctx) })
-	return monitor
+	m.done.Go(func() { m.targets.Run(m.ctx, m.hasAlertingRules) })
+	m.done.Go(func() { m.monitor.WatchDiscovery(m.ctx) })
+}
+
+// Target is the state of a series up.
+type Target = targets.State
+
+// Targets returns the targets of all teams, or false if they cannot be read. It requires Options.Outages.
+func (m *Manager) Targets() (*targets.Table, bool) {
+	table := m.targets.Recent(m.ctx)
+	return table, table.IsCurrent(m.o.Clock.Now())
 }
 
 // hasAlertingRules reports whether this node evaluates, or could take over, an alerting rule that reads the storage.

@@ -95,6 +95,8 @@ type Options struct {
 	// SkippedTargets returns the job and instance labels of the targets that some node cannot scrape or store. It
 	// requires Outages, and must not block. Nil means none.
 	SkippedTargets func() []labels.Labels
+	// SenderOf returns the labels of the sender of a target, which can be empty. Nil means that they always are.
+	SenderOf func(target labels.Labels) labels.Labels
 	// StateDir, if set, is a directory for the state that this node needs after a restart even without the storage.
 	StateDir string
 	// Partial, if set, lets some alerts fire while Sync fails because of unavailable shards.
@@ -157,6 +159,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.SkippedTargets == nil {
 		o.SkippedTargets = func() []labels.Labels { return nil }
+	}
+	if o.SenderOf == nil {
+		o.SenderOf = func(labels.Labels) labels.Labels { return labels.EmptyLabels() }
 	}
 	if o.Leased == nil {
 		o.Leased = func() bool { return true }

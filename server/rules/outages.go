@@ -41,6 +41,9 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 // replacement by this one.
 func (o *Outages) Record(start, end time.Time) { o.observed.Record(start, end) }
 
+// RecoveredAt returns the end of the last outage that was not brief, which is now while it lasts, or the zero time.
+func (o *Outages) RecoveredAt(now time.Time) time.Time { return o.history().RecoveredAt(now) }
+
 // log returns nil, which has no outages, if o is nil.
 func (o *Outages) log() *outage.Log {
 	if o == nil {

@@ -137,7 +137,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineKubernetesAPIFails":      `strandline_kubernetes_api_failing{instance="c"} 1x360`,
 		"StrandlineKubernetesObjectInvalid": `strandline_kubernetes_object_invalid{instance="c",kind="Probe",namespace="a",name="b"} 1x360`,
 		"StrandlineSettingsNotRead":         `strandline_config_last_reload_successful{instance="c"} 0x360`,
-		"StrandlineAlertsHeld":              `strandline_rule_alerts_held{instance="c",sender="s"} 1x360`,
+		"StrandlineSenderSilent":            `strandline_sender_silent_targets{instance="c",sender="s"} 1x360`,
 		"StrandlineRulesSuspended":          `strandline_rules_suspended{instance="c"} 1x360`,
 		"StrandlineSettingsDiffer":          `strandline_cluster_setting_differs{instance="c",setting="retention",member="n2"} 1x360`,
 		"":                                  "",

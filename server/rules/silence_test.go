@@ -95,8 +95,8 @@ func silenceAlerts(cluster string) []string {
 	return []string{"Crashing " + cluster, "Joined " + cluster, "Rate " + cluster, "Recorded " + cluster}
 }
 
-// heldAlerts returns the names and the causes of the held alerts that a scope can see.
-func heldAlerts(p *process, m *Manager, within ...string) (list []string) {
+// visibleAlerts returns the alerts that a scope can see.
+func visibleAlerts(p *process, m *Manager, within ...string) []alertJSON {
 	var rc fasthttp.RequestCtx
 	if len(within) > 0 {
 		s, err := scope.Parse(within)
@@ -106,7 +106,24 @@ func heldAlerts(p *process, m *Manager, within ...string) (list []string) {
 
 	data, _, err := NewAPI(m, p.engine.Parser(), nil).alerts(&rc, nil)
 	require.NoError(p.t, err)
-	for _, a := range data.(activeAlertsJSON).Alerts {
+	return data.(activeAlertsJSON).Alerts
+}
+
+// endedWithoutData returns the names and the instances of the alerts that have a sample of ALERTS_NO_DATA.
+func endedWithoutData(p *process) (list []string) {
+	result, err := p.m.o.Query(p.t.Context(), "count_over_time(ALERTS_NO_DATA[1h])", time.Now())
+	require.NoError(p.t, err)
+	for _, s := range result {
+		require.Equal(p.t, 1.0, s.F)
+		list = append(list, s.Metric.Get(labels.AlertName)+" "+s.Metric.Get("instance"))
+	}
+	slices.Sort(list)
+	return list
+}
+
+// heldAlerts returns the names and the causes of the held alerts that a scope can see.
+func heldAlerts(p *process, m *Manager, within ...string) (list []string) {
+	for _, a := range visibleAlerts(p, m, within...) {
 		if !a.HeldSince.IsZero() {
 			list = append(list, a.Labels.Get(labels.AlertName)+" "+a.HeldBy)
 		}
@@ -254,12 +271,20 @@ func TestDeadSenderHoldsOnlyItsOwnAlertsForTheGracePeriod(t *testing.T) {
 		p.runAgents(8*time.Minute+15*time.Second, p.m, dead, healthy)
 		require.Equal(p.t, append([]string{"Absent a"}, silenceAlerts("a")...), p.firing())
 		require.Equal(p.t, []string{`Crashing {cluster="a"}`, `Joined {cluster="a"}`, `Rate {cluster="a"}`, `Recorded {cluster="a"}`}, heldAlerts(p, p.m))
-		require.Equal(p.t, 4.0, p.gauge("strandline_rule_alerts_held"))
 
 		p.runAgents(15*time.Minute+45*time.Second, p.m, dead, healthy)
 		require.Len(p.t, p.firing(), 5)
+		require.Empty(p.t, endedWithoutData(p))
+		for _, a := range visibleAlerts(p, p.m) {
+			if a.HeldBy != "" {
+				require.Equal(p.t, 5*time.Minute+45*time.Second, a.SilentSince.Sub(p.start))
+				require.Equal(p.t, 16*time.Minute, a.HeldUntil.Sub(p.start).Truncate(time.Second))
+			}
+		}
+
 		p.runAgents(16*time.Minute+16*time.Second, p.m, dead, healthy)
 		require.Equal(p.t, []string{"Absent a"}, p.firing())
+		require.Equal(p.t, silenceAlerts("a"), endedWithoutData(p))
 	})
 }
 

@@ -100,4 +100,5 @@ func (d *deployment) startSenders(rng *rand.Rand, tr *truth) {
 			d.pausingAgent = agent
 		}
 	}
+	d.startHarmlessSenders(tr.start)
 }

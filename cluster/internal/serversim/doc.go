@@ -11,7 +11,8 @@
 //   - Users' alerts must match Prometheus' evaluation of the same rules over the true samples (alerts_test.go), within the
 //     allowances that the product documents (allowances_test.go).
 //   - That judge must reject the same history if an alert is removed or interrupted (mutation_test.go).
-//   - Each lasting fault must raise its built-in alert in time, and nothing else may raise one (pages_test.go).
+//   - Each lasting fault must raise its built-in alert in time, and nothing else may raise one (pages_test.go). That
+//     includes the senders that stop without being dead (silence_test.go).
 //   - An SLO whose input vanishes must raise its alert in time, and an idle one must raise none (slo_test.go).
 //   - Every server must have the acknowledged samples, the scrapes and the repaired rule results (samples_test.go).
 //   - No rule may record an outage of the servers as a zero, or wait for its input for too long (resumption_test.go).

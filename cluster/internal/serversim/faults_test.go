@@ -1,7 +1,6 @@
 package serversim
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -61,11 +60,6 @@ type fault struct {
 // page describes a built-in alert.
 type page struct{ name, cause, sender string }
 
-// heldPage returns the warning that names the paused agent.
-func heldPage() page {
-	return page{name: "StrandlineAlertsHeld", sender: fmt.Sprintf("{cluster=%q}", pausingCluster)}
-}
-
 func faults() []fault {
 	const (
 		brief   = 5 * time.Second
@@ -79,14 +73,14 @@ func faults() []fault {
 	noPeer := []page{{name: "StrandlinePeerUnreachable"}}
 	noPrimary := []page{{name: "StrandlinePrimaryUnreachable"}}
 	behind := []page{{name: "StrandlineRemoteWriteBehind"}} // from a promoted standby, while the former primary is unreachable
-	held := []page{heldPage()}
-	anyHeld := []page{{name: heldPage().name}} // from a partitioned primary, which no sender reaches
+	silent := []page{silentPage()}
+	anySilent := []page{{name: silentPage().name}} // from a partitioned primary, which no sender reaches
 	unhealthy := func(cause string) []page { return []page{{name: "StrandlineNodeUnhealthy", cause: cause}} }
 	return []fault{
 		{name: "kill", inject: killNodes, victims: 1, minDuration: lasting, impact: takeover, pages: down},
-		{name: "agent-cut-off", inject: cutOffAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentCutOff, mayPage: held},
-		{name: "agent-down", inject: stopAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentDown, mayPage: held},
-		{name: "agent-dead", inject: stopAgent, minDuration: dead, maxDuration: dead + time.Minute, impact: agentDown, pages: held},
+		{name: "agent-cut-off", inject: cutOffAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentCutOff, mayPage: silent},
+		{name: "agent-down", inject: stopAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentDown, mayPage: silent},
+		{name: "agent-dead", inject: stopAgent, minDuration: dead, maxDuration: dead + time.Minute, impact: agentDown, pages: silent},
 		{name: "backlog", inject: stallSender, minDuration: 90 * time.Second, impact: lateSamples},
 		{name: "crash", inject: killNodes, victims: 1, minDuration: brief, impact: takeover},
 		{name: "power-off", inject: powerOffNode, victims: 1, minDuration: lasting, impact: takeover, pages: down},
@@ -105,7 +99,7 @@ func faults() []fault {
 		{name: "blackout", inject: killNodes, victims: nodeCount, minDuration: 45 * time.Second, impact: outage, mayPage: down},
 		{name: "switchover", inject: switchOver, minDuration: lasting, impact: takeover, promotes: true},
 		{name: "failover", inject: failOver, victims: nodeCount, minDuration: promoted, impact: promotion, mayPage: slices.Concat(down, behind), promotes: true},
-		{name: "site-partition", inject: partitionSite, minDuration: promoted, impact: promotion, mayPage: slices.Concat(behind, anyHeld), promotes: true},
+		{name: "site-partition", inject: partitionSite, minDuration: promoted, impact: promotion, mayPage: slices.Concat(behind, anySilent), promotes: true},
 	}
 }
 

@@ -66,9 +66,8 @@ func (s *scene) explains(a *alertHistory, active period, wait time.Duration) boo
 	}
 
 	allowed := period{s.began.Add(wait), s.ended.Add(pageEndDelay)}
-	if s.fault.impact.pausesAgent() {
-		longest := input{ranged: true, recorded: true}
-		allowed = allowed.extended(longest.holdTime(s.fault.impact == agentDown))
+	if pageOf(a).name == silentPage().name {
+		allowed.from = s.began.Add(minSilence)
 	}
 	return signal{allowed}.covers(active)
 }
@@ -76,8 +75,8 @@ func (s *scene) explains(a *alertHistory, active period, wait time.Duration) boo
 // isPagedBy reports whether an alert is one that a scene requires, and has fired in time and until the healing.
 func (s *scene) isPagedBy(a *alertHistory, wait time.Duration) bool {
 	required := period{s.began.Add(wait + pageDelay), s.healed}
-	if pageOf(a) == heldPage() { // Alerts are held only from when their last samples are too old, and until the grace period ends.
-		required = period{required.from.Add(lookback), s.began.Add(gracePeriod - interval)}
+	if pageOf(a) == silentPage() {
+		required.from = s.began.Add(maxSilence)
 	}
 	return slices.Contains(s.fault.pages, pageOf(a)) && a.active.covers(required)
 }
@@ -100,6 +99,7 @@ func checkBuiltInAlerts(t *testing.T, h *history) {
 		}
 	}
 	for _, s := range h.scenes {
+		s.fault.pages = s.requiredPages()
 		isPaged := func(a *alertHistory) bool { return s.isPagedBy(a, h.builtInFor[pageOf(a).name]) }
 		if len(s.fault.pages) > 0 && !slices.ContainsFunc(builtIn, isPaged) {
 			t.Errorf("the fault %s at %s has not raised %+v in time and until its end", s.fault.name, clockTime(s.began), s.fault.pages)

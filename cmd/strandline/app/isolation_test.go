@@ -47,6 +47,7 @@ func allIsolationChecks() isolationChecks {
 		}
 	}
 	all["/api/v1/status/push_groups"] = (*isolation).listsOnlyOwnPushGroups
+	all["/api/v1/status/silent_senders"] = (*isolation).countsOnlyOwnSilentTargets
 	return all
 }
 

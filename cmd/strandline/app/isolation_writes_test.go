@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/golang/snappy"
 	"github.com/prometheus/prometheus/model/labels"
@@ -107,5 +108,36 @@ func (w *isolation) listsOnlyOwnPushGroups() {
 			sees := c.sees(labels.NewBuilder(ls).Set("__name__", "push_time_seconds").Labels())
 			require.Equal(w.t, sees, strings.Contains(text, ls.Get("id")), "%s as %s", ls, c.token)
 		}
+	}
+}
+
+// countsOnlyOwnSilentTargets requires that a client counts a silent target only if it is in the client's scope. A sender takes
+// minutes to become silent, so package senders tests their visibility in virtual time.
+func (w *isolation) countsOnlyOwnSilentTargets() {
+	// The other checks require the original series, so this one has its own server.
+	w.nodes = 1
+	w.startShared([]string{"self-scrape-interval", "0"})
+
+	var lines strings.Builder
+	for _, ls := range w.series {
+		for age := 3 * time.Minute; age >= 2*time.Minute; age -= 15 * time.Second {
+			fmt.Fprintf(&lines, "up%s 1 %d\n", ls, time.Now().Add(-age).UnixMilli())
+		}
+	}
+	status, text := w.send(w.url, fixtureToken, "POST", "/api/v1/import/prometheus", lines.String())
+	require.Equal(w.t, 2, status/100, text)
+
+	for _, c := range w.clients {
+		visible := 0
+		for _, ls := range w.series {
+			if c.sees(labels.NewBuilder(ls).Set("__name__", "up").Labels()) {
+				visible++
+			}
+		}
+
+		require.Eventually(w.t, func() bool {
+			_, text := w.send(w.url, c.token, "GET", "/api/v1/status/silent_senders", "")
+			return strings.Contains(text, fmt.Sprintf(`{"senders":[],"targets":%d}`, visible))
+		}, time.Minute, 50*time.Millisecond, c.token)
 	}
 }

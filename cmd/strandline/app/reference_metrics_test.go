@@ -36,7 +36,7 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 	kinds["strandline_cluster_node_unhealthy"] = "gauge"               // absent while all nodes are healthy
 	kinds["strandline_remote_write_lag_seconds"] = "gauge"             // absent without a destination
 	kinds["strandline_discovery_failing"] = "gauge"                    // absent while discovery works
-	kinds["strandline_rule_alerts_held"] = "gauge"                     // absent while no sender is silent
+	kinds["strandline_sender_silent_targets"] = "gauge"                // absent while no sender is silent
 	kinds["strandline_job_progress_ratio"] = "gauge"                   // absent while no job is running
 	kinds["strandline_write_sender_rejected_seconds"] = "gauge"        // absent while no sender is rejected
 	kinds["strandline_token_last_used_timestamp_seconds"] = "gauge"    // absent without tokens

@@ -241,6 +241,7 @@ func (c *responseChecker) checkChanges(f *fixture) {
 	c.check(f, "POST /api/v1/admin/drops?label=junk", "", 200)
 	c.check(f, "DELETE /api/v1/admin/drops?label=junk", "", 200)
 	c.check(f, "DELETE /api/v1/admin/first_tenant", "", 204)
+	c.check(f, "DELETE /api/v1/status/silent_senders?sender=unknown", "", 404)
 
 	for _, target := range []string{"session", "admin/backup?name=test", "admin/tsdb/snapshot", "admin/recover", "admin/object_store/release", "admin/feature_level/raise", "admin/remote_write/resend", "admin/retention/dry_run?retention=1d", "admin/retention/confirm", "admin/tsdb/delete_series?match[]=m&dry_run=true"} {
 		c.check(f, "POST /api/v1/"+target, "", 200)

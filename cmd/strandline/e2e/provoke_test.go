@@ -51,7 +51,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"NoAlertmanager": discoverNoAlertmanager, "RuleResultsOutdated": sendTooLateForRepair,
 		"RemoteWriteIncomplete": renameFailingDestination, "RemoteWriteMixesMetrics": forwardOwnMetrics,
 		"PrimaryUnreachable": killPrimary, "StandbyStopped": omitSettingOfStandby, "StandbyDiffers": changeSettingOfStandby,
-		"StandbyIncomplete": rejectSamplesOnStandby, "AlertsHeld": pauseSender,
+		"StandbyIncomplete": rejectSamplesOnStandby, "SenderSilent": stopSender,
 		"SenderRejected": sendTooMuchAtOnce, "SenderThrottled": exceedTenantLimit,
 	}
 	for alert := range selfAlerts(t) {

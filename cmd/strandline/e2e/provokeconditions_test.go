@@ -132,26 +132,24 @@ func sendTooLateForRepair(t *testing.T, d *drill) {
 	reloadWith(t, s, file, "groups: []")
 }
 
-func pauseSender(t *testing.T, d *drill) {
-	file := filepath.Join(t.TempDir(), "rules.yml")
-	write(t, file, `groups: [{name: g, interval: 1s, rules: [{alert: Down, expr: 'up{job="agent"} == 0'}]}]`)
-	d.excused = append(d.excused, "Down")
-	s := d.single(t, t.TempDir(), "--rule-files", file)
-	sendUp := func(value int) (stop func()) {
+// stopSender takes almost six minutes, because the times are not part of the alert's expression.
+func stopSender(t *testing.T, d *drill) {
+	s := d.single(t, t.TempDir())
+	sendUp := func() (stop func()) {
 		return repeat(t, func(ctx context.Context) {
-			line := fmt.Sprintf(`up{job="agent"} %d`, value)
-			req, _ := http.NewRequestWithContext(ctx, http.MethodPost, s.base+"/api/v1/import", strings.NewReader(line))
+			req, _ := http.NewRequestWithContext(ctx, http.MethodPost, s.base+"/write", strings.NewReader("up,job=agent,cluster=eu value=1"))
 			if res, err := http.DefaultClient.Do(req); err == nil {
 				res.Body.Close()
 			}
 		})
 	}
 
-	stop := sendUp(0)
-	d.sees(t, `strandline_rule_group_last_evaluation_samples{rule_group=~".*rules.yml;g"} > 0`)
+	stop := sendUp()
+	time.Sleep(90 * time.Second)
 	stop()
+	time.Sleep(4 * time.Minute)
 	d.fires(t)
-	sendUp(1)
+	sendUp()
 }
 
 func renameFailingDestination(t *testing.T, d *drill) {

@@ -53,7 +53,7 @@ func TestSelfAlerts(t *testing.T) {
 	delete(names, "strandline_kubernetes_object_invalid")      // absent unless an object is invalid
 	delete(names, "strandline_cluster_node_unhealthy")         // absent while all nodes are healthy
 	delete(names, "strandline_discovery_failing")              // absent without service discovery
-	delete(names, "strandline_rule_alerts_held")               // absent while no sender is silent
+	delete(names, "strandline_sender_silent_targets")          // absent while no sender is silent
 	delete(names, "strandline_write_sender_rejected_seconds")  // absent while no sender is rejected
 	delete(names, "strandline_oidc_requests_total")            // absent without an OpenID Connect provider
 	delete(names, "strandline_oidc_request_failures_total")

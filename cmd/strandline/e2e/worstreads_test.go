@@ -32,7 +32,7 @@ func worstParameters() []worstInput {
 	add(http.MethodGet, http.StatusNoContent, `live/origin`)
 	add(http.MethodGet, http.StatusOK, `alerts alertmanagers silences alerts/subscribe health/circuits slo dashboards manual session
 		scrape_pools features notifications openapi.yaml status/buildinfo status/config status/flags
-		status/runtimeinfo status/capacity status/jobs status/feature_level status/standby status/push_groups status/usage status/tsdb/blocks status/walreplay status/active_queries status/top_queries
+		status/runtimeinfo status/capacity status/jobs status/feature_level status/standby status/push_groups status/silent_senders status/usage status/tsdb/blocks status/walreplay status/active_queries status/top_queries
 		status/reads status/own_series status/metric_usage kubernetes/objects /version /metrics /-/healthy /-/ready /-/primary /health /ready /debug/pprof/`)
 	add(http.MethodGet, http.StatusOK, "metadata targets", "metric", "state")
 	add(http.MethodGet, http.StatusOK, "/config/v1/rules rule_groups rule_group_versions")
@@ -41,6 +41,7 @@ func worstParameters() []worstInput {
 	add(http.MethodPost, http.StatusBadRequest, "silences /config/v1/rules/unknown")
 	add(http.MethodPost, http.StatusBadRequest, "rule_groups", "namespace")
 	add(http.MethodDelete, http.StatusNotFound, "rule_groups", "namespace", "group")
+	add(http.MethodDelete, http.StatusNotFound, "status/silent_senders", "sender")
 	add(http.MethodGet, http.StatusOK, "backfills")
 	add(http.MethodPost, http.StatusBadRequest, "backfills")
 	add(http.MethodGet, http.StatusNotFound, "backfills/unknown slo/unknown")

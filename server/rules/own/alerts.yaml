@@ -4,7 +4,7 @@
 #
 # This file is generated from the declarations in cmd/strandline/internal/condition.
 groups:
-# The interval is short so that this alert can inhibit StrandlineNoLeader within Alertmanager's default group_wait.
+# The interval is short so that StrandlineNodeDown can inhibit StrandlineNoLeader within Alertmanager's default group_wait.
 - name: strandline-nodes
   interval: 5s
   rules:
@@ -16,6 +16,13 @@ groups:
     annotations:
       summary: "Node {{ or $labels.node $labels.instance }} is down."
       description: "Check the end of its server log and restart it. The cluster loses no data and accepts writes as long as a quorum of nodes is up."
+  - alert: StrandlineSenderSilent
+    expr: >-
+      max without (instance, node) (strandline_sender_silent_targets)
+    labels: {severity: critical}
+    annotations:
+      summary: "The sender {{ if eq $labels.sender \"{}\" }}without external labels{{ else }}{{ $labels.sender }}{{ end }}{{ with $labels.credential }} with the credential {{ . }}{{ end }} has stopped writing, so its targets ({{ $value }}) are not monitored."
+      description: "Check that the sender is running and can reach Strandline. If it was removed on purpose, dismiss it on the overview of the web UI. The alert resolves after 24 hours at the latest. See `strandline manual rules`."
 # These alerts are about the whole cluster, and read the stored metrics of all nodes.
 - name: strandline
   interval: 30s
@@ -186,14 +193,6 @@ groups:
   interval: 10s
   query_offset: 0s
   rules:
-  - alert: StrandlineAlertsHeld
-    expr: >-
-      max without (instance, node) (strandline_rule_alerts_held) > 0
-    for: 2m
-    labels: {severity: warning}
-    annotations:
-      summary: "Samples of the sender {{ $labels.sender }} are missing, so its alerts cannot resolve and may be outdated."
-      description: "Check that the sender is running and can reach Strandline. The web UI marks the held alerts under Alerts. They end after alert-grace-period."
   - alert: StrandlineAlertsNotSent
     expr: >-
       (rate(strandline_alertmanager_errors_total[5m]) > 0 or rate(strandline_alertmanager_dropped_total[5m]) > 0)

@@ -87,6 +87,9 @@ var tables = []declaration{
 	{"rules/push-groups/", backedUp, restored, mirroredAsState},
 	{"objects/push-repeats", notBackedUp, notRestored, notMirrored},
 
+	// The senders whose silence is reported.
+	{"rules/senders/", backedUp, restored, mirroredAsState},
+
 	// The rules, SLOs and dashboards of the program that has embedded the store.
 	{"rules/embedded-files/", backedUp, restored, mirroredAsState},
 

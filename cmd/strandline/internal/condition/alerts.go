@@ -24,7 +24,7 @@ const LocalGroupName = "strandline-availability"
 func (g group) header() string {
 	switch g {
 	case nodesGroup:
-		return `# The interval is short so that this alert can inhibit StrandlineNoLeader within Alertmanager's default group_wait.
+		return `# The interval is short so that StrandlineNodeDown can inhibit StrandlineNoLeader within Alertmanager's default group_wait.
 - name: strandline-nodes
   interval: 5s
   rules:

@@ -46,8 +46,8 @@ func TestOnlyIdleWorkIsPrimaryOnly(t *testing.T) {
 		"a standby does not scrape":                         {ScrapesSkipped, ScrapeMemoryLow},
 		"a standby does not store or forward its metrics":   {MetricsMissing, DiskFillsUp, RemoteWriteMixesMetrics},
 		"a standby does not connect to Kafka":               {KafkaUnreachable, KafkaLag, KafkaRecordsSkipped, KafkaSamplesMissing},
-		"a standby accepts no writes from clients":          {SamplesRefused, SenderThrottled, SeriesShared},
-		"a standby evaluates no rules and calls no webhook": {AlertsHeld, RulesSuspended, RuleResultsOutdated, WebhookBehind},
+		"a standby accepts no writes from clients":          {SamplesRefused, SenderSilent, SenderThrottled, SeriesShared},
+		"a standby evaluates no rules and calls no webhook": {RulesSuspended, RuleResultsOutdated, WebhookBehind},
 	}
 	justified := slices.Concat(slices.Collect(maps.Values(reasons))...)
 	for _, c := range all() {

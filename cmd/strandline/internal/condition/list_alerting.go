@@ -39,16 +39,6 @@ var (
 		remedy:      "Their team was removed or renamed, or they are invalid with the current settings. See the notifications in the web UI, and Alerts > Rules.",
 	})
 
-	AlertsHeld = declare(Condition{
-		name:        "StrandlineAlertsHeld",
-		severity:    warning,
-		expr:        `max without (instance, node) (strandline_rule_alerts_held) > 0`,
-		wait:        2 * time.Minute,
-		primaryOnly: true,
-		summary:     "Samples of the sender {{ $labels.sender }} are missing, so its alerts cannot resolve and may be outdated.",
-		remedy:      "Check that the sender is running and can reach Strandline. The web UI marks the held alerts under Alerts. They end after alert-grace-period.",
-	})
-
 	AlertsNotSent = declare(Condition{
 		name:     "StrandlineAlertsNotSent",
 		severity: critical,

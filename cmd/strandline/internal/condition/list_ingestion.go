@@ -39,6 +39,17 @@ var (
 		remedy:      "The limit label of strandline_quota_refused_total shows which quota. Raise it or send less. Senders buffer the samples and retry for a limited time.",
 	})
 
+	// It reads stored metrics, so that it is held while the servers are down.
+	SenderSilent = declare(Condition{
+		name:        "StrandlineSenderSilent",
+		severity:    critical,
+		group:       nodesGroup,
+		expr:        `max without (instance, node) (strandline_sender_silent_targets)`,
+		primaryOnly: true,
+		summary:     `The sender {{ if eq $labels.sender "{}" }}without external labels{{ else }}{{ $labels.sender }}{{ end }}{{ with $labels.credential }} with the credential {{ . }}{{ end }} has stopped writing, so its targets ({{ $value }}) are not monitored.`,
+		remedy:      "Check that the sender is running and can reach Strandline. If it was removed on purpose, dismiss it on the overview of the web UI. The alert resolves after 24 hours at the latest. See `strandline manual rules`.",
+	})
+
 	SamplesRefused = declare(Condition{
 		name:        "StrandlineSamplesRefused",
 		severity:    warning,

@@ -31,6 +31,7 @@ const (
 	upMetric       = "up"
 	alertsMetric   = "ALERTS"
 	forStateMetric = "ALERTS_FOR_STATE"
+	noDataMetric   = "ALERTS_NO_DATA"
 )
 
 // alertStateLabel is the label that distinguishes pending from firing alerts.
@@ -76,7 +77,7 @@ type ruleID struct {
 
 func ruleIDOf(result labels.Labels) ruleID {
 	name := result.Get(commonmodel.MetricNameLabel)
-	if name == alertsMetric || name == forStateMetric {
+	if name == alertsMetric || name == forStateMetric || name == noDataMetric {
 		return ruleID{name: result.Get(labels.AlertName), isAlert: true}
 	}
 	return ruleID{name: name}

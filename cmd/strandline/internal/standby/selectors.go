@@ -47,7 +47,7 @@ func (w *work) resultKinds() (kinds []resultKind) {
 		for some := range slices.Chunk(all, namesPerSelector) {
 			kind := resultKind{added: append(strings.Split(key.added, separator), commonmodel.MetricNameLabel)}
 			if key.isAlert {
-				kind.matchers = []*labels.Matcher{anyOf(commonmodel.MetricNameLabel, alertsMetric, forStateMetric), anyOf(labels.AlertName, some...)}
+				kind.matchers = []*labels.Matcher{anyOf(commonmodel.MetricNameLabel, alertsMetric, forStateMetric, noDataMetric), anyOf(labels.AlertName, some...)}
 				kind.added = append(kind.added, labels.AlertName, alertStateLabel)
 			} else {
 				kind.matchers = []*labels.Matcher{anyOf(commonmodel.MetricNameLabel, some...)}

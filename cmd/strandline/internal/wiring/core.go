@@ -38,6 +38,7 @@ type Core struct {
 	SLO        sloFeature
 	Live       liveFeature
 	pushes     pushFeature
+	senders    senderFeature
 	storage    storageFeature
 	waste      wasteFeature
 	changes    changesFeature
@@ -70,6 +71,7 @@ func (c *Core) features() []Feature {
 		&c.changes,
 		&c.Dashboards,
 		&c.Rules,
+		&c.senders,
 		&c.SLO,
 		&c.silences,
 		&c.Live,

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/pushgroups"
 	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/server/senders"
 )
 
 // DrainTimeout is how long in-flight requests may take to finish during shutdown.
@@ -43,6 +44,7 @@ type frontend struct {
 	Arrivals *rules.Arrivals
 	Drops    *waste.DropWatcher
 	Pushes   *pushgroups.Service
+	Senders  *senders.Service
 
 	stopDrops func() // nil until MountWrites
 }
@@ -114,9 +116,11 @@ func (c *Core) StartIngest(db *engine.Starting, o *ingest.Options) (err error) {
 	c.Arrivals = rules.NewArrivals(c.o.Dir, c.o.Lookback, c.o.Clock)
 	c.Labels = newStoreLabels(&c.o, db)
 	c.Pushes = pushgroups.New()
+	c.Senders = senders.New(c.o.ReplicaLabel, c.o.Clock, c.o.Log)
 
 	o.Naming = c.Labels
 	o.PushGroups = c.Pushes
+	o.SenderObserver = c.Senders
 	o.ImportAppender = c.Arrivals.ObservingCurrent(db)
 	o.Memory = c.bodies
 	o.MemoryBytes = c.o.BodyBytes

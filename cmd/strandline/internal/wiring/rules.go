@@ -94,7 +94,7 @@ func (r *ruleFeature) startManager(c *Core) (err error) {
 		Appender: c.Ingest.WithDrops(c.documents()), Store: c.documents(), StateDir: c.o.Dir, Notifier: r.Sender, Relay: r.Relay,
 		Budget: c.o.Budget, AccessOf: c.HTTP.AccessOf, Quotas: c.HTTP.Quotas(), ExternalLabels: c.o.ExternalLabels,
 		Outages: c.Outages, OutageTolerance: c.o.OutageTolerance, Arrivals: c.Arrivals, RepairWindow: c.o.RepairWindow,
-		Gatherer: c.o.Registry, Target: c.Target(),
+		Gatherer: c.o.Registry, Target: c.Target(), SenderOf: c.Senders.SenderOf,
 		Clock: c.o.Clock, Logger: c.o.Log, Registerer: c.o.Registry}
 	if err := c.ext.Rules(o); err != nil {
 		return err

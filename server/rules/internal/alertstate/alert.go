@@ -52,6 +52,10 @@ type Entry struct {
 	ReturnedAt time.Time
 	// HeldBy is the Observation.Cause that keeps the alert in its state, or empty.
 	HeldBy string
+	// SilentSince is the last sample before a hold, and HeldUntil its latest end. Each can be zero, and neither is stored.
+	SilentSince, HeldUntil time.Time
+	// EndedWithoutData means that the last evaluation has resolved the alert although its samples are still missing.
+	EndedWithoutData bool
 	// Unconfirmed means that the alert was restored, and no evaluation has returned or resolved it since.
 	Unconfirmed bool
 }

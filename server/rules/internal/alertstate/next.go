@@ -30,6 +30,8 @@ type Observation struct {
 	Cause string
 	// Limit is the duration of unknown results after which they count as false. Zero means no limit.
 	Limit time.Duration
+	// LastSample precedes the missing samples, and Expiry is when they no longer make the result unknown. Each can be zero.
+	LastSample, Expiry time.Time
 
 	// Downtime is the part of the time since the previous evaluation that does not count toward "for".
 	Downtime time.Duration
@@ -47,7 +49,12 @@ func Next(e Entry, o Observation, rule Rule) (_ Entry, exists bool) {
 		e.Pause(standstill(&e, o))
 	}
 	e.EvaluatedAt = o.At
+
+	isHoldOver := !e.HeldUntil.IsZero() && !o.At.Before(e.HeldUntil)
 	e.HeldBy = ""
+	e.SilentSince = time.Time{}
+	e.HeldUntil = time.Time{}
+	e.EndedWithoutData = false
 
 	isLive := e.HasTimer() || e.State == Firing
 	if o.Result == Unknown && isLive {
@@ -55,16 +62,18 @@ func Next(e Entry, o Observation, rule Rule) (_ Entry, exists bool) {
 		e.ReturnedAt = time.Time{}
 		if o.Limit == 0 || o.At.Sub(e.UnknownSince) < o.Limit {
 			e.HeldBy = o.Cause
+			e.SilentSince = o.LastSample
+			e.HeldUntil = holdEnd(e.UnknownSince, o)
 			return e, true
 		}
 		// UnknownSince remains, so that an alert with keep_firing_for is not held a second time.
-		return whenFalse(e, o.At, rule)
+		return whenFalse(e, o.At, rule, true)
 	}
 
 	if o.Result != True {
 		e.UnknownSince = time.Time{}
 		e.ReturnedAt = time.Time{}
-		return whenFalse(e, o.At, rule)
+		return whenFalse(e, o.At, rule, isHoldOver)
 	}
 
 	wasFalse := o.WasFalse && !e.UnknownSince.IsZero()
@@ -79,6 +88,14 @@ func Next(e Entry, o Observation, rule Rule) (_ Entry, exists bool) {
 		e.ReturnedAt = time.Time{}
 	}
 	return whenTrue(e, o, rule), true
+}
+
+// holdEnd returns when a hold that has begun at a time ends at the latest, or the zero time if it has no limit.
+func holdEnd(begin time.Time, o Observation) time.Time {
+	if end := begin.Add(o.Limit); o.Limit != 0 && (o.Expiry.IsZero() || end.Before(o.Expiry)) {
+		return end
+	}
+	return o.Expiry
 }
 
 // standstill returns the time that does not count toward "for". That of a hold is added when it ends, so that the state
@@ -110,7 +127,7 @@ func whenTrue(e Entry, o Observation, rule Rule) Entry {
 	return e
 }
 
-func whenFalse(e Entry, now time.Time, rule Rule) (_ Entry, exists bool) {
+func whenFalse(e Entry, now time.Time, rule Rule, lacksData bool) (_ Entry, exists bool) {
 	if e.State == Inactive {
 		e.Unconfirmed = false
 		return e, now.Sub(e.ResolvedAt) <= keepResolved
@@ -127,6 +144,7 @@ func whenFalse(e Entry, now time.Time, rule Rule) (_ Entry, exists bool) {
 	case !isKept:
 		e.State = Inactive
 		e.ResolvedAt = now
+		e.EndedWithoutData = lacksData
 		e.UnknownSince = time.Time{}
 		e.Unconfirmed = false
 	case now.Sub(e.ActiveAt) < rule.For:

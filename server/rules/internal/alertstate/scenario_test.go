@@ -20,7 +20,7 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the results in testdata")
 //	rule [for=D] [keep=D]                 start with a new rule and no alert
 //	edit [for=D] [keep=D]                 change the rule
 //	restore state=S active=D [fired=D]    replace the alert with a restored one
-//	TIME true|false|unknown [OPTION...]   evaluate, with limit=D, downtime=D, postponed or wasfalse
+//	TIME true|false|unknown [OPTION...]   evaluate, with limit=D, expiry=D, downtime=D, postponed or wasfalse
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	require.NoError(t, err)
@@ -85,7 +85,7 @@ func (s *scenario) run(words []string) (result string) {
 }
 
 func (s *scenario) evaluate(result string) string {
-	o := Observation{At: s.time("at"), Cause: "sender", Limit: s.duration("limit"), Downtime: s.duration("downtime")}
+	o := Observation{At: s.time("at"), Cause: "sender", Limit: s.duration("limit"), Expiry: s.time("expiry"), Downtime: s.duration("downtime")}
 	o.Result = map[string]Result{"false": False, "true": True, "unknown": Unknown}[result]
 	_, o.Postponed = s.options["postponed"]
 	_, o.WasFalse = s.options["wasfalse"]
@@ -128,6 +128,10 @@ func describe(e *Entry) string {
 	add("resolved", e.ResolvedAt)
 	if e.HeldBy != "" {
 		add("held", e.UnknownSince)
+	}
+	add("until", e.HeldUntil)
+	if e.EndedWithoutData {
+		text += " without-data"
 	}
 	if e.Unconfirmed {
 		text += " unconfirmed"

@@ -106,13 +106,6 @@ func Assume(e Evaluation, startedBy time.Time) *Check {
 	return &Check{Evaluation: e, found: &findings{unreadable: missing{holds: []hold{{startedBy: startedBy}}}}}
 }
 
-// AssumeOutage is like Assume, but also delays new alerts as after any outage.
-func AssumeOutage(e Evaluation, history outage.History, recent outage.Outage) *Check {
-	c := &Check{Evaluation: e, queryAt: e.At.Add(-e.Offset), history: history, outage: &recent}
-	c.found = &findings{unreadable: c.assumeMissing(&inputs.Dependency{Lag: e.Offset})}
-	return c
-}
-
 // FollowsOutage reports whether new alerts can wait for the samples that an outage has kept from arriving.
 func (c *Check) FollowsOutage() bool {
 	return c.outage != nil && (c.isCatchUpTime() || !c.discoveryEnd.IsZero())
@@ -219,9 +212,11 @@ func (c *Check) observeAbsent(o *alertstate.Observation, s *Subject) {
 
 	o.Result = alertstate.Unknown
 	o.Limit = h.limit
+	o.LastSample = h.lastSample
+	o.Expiry = h.expiry
 	o.Cause = Self
 	if h.target != nil {
-		o.Cause = c.found.table.Sender(h.target, h.series).String()
+		o.Cause = h.sender(c.monitor.o.SenderOf).String()
 	}
 	o.Downtime = max(o.Downtime, lacking.unobservedSince(s.EvaluatedAt, c.At))
 }

@@ -6,7 +6,8 @@
 //
 // A [Monitor] has the facts that all rules share. [Monitor.Begin] returns a [Check] for one evaluation, whose observations
 // are the input of package alertstate. It reads the input series of a rule (scan.go) only if an alert is about to change
-// while samples are missing somewhere. The tests of package rules cover it, together with the evaluation.
+// while samples are missing somewhere. If a limit or a failed read hides whether they are, the result is unknown too.
+// The files in testdata are its scenarios.
 //
 // A Monitor is safe for concurrent use. A Check is not.
 package evidence

@@ -15,6 +15,8 @@ import (
 // findings describe the input series of a rule that lack samples.
 type findings struct {
 	table *targets.Table
+	// lacksTargets means that the table is incomplete, so any series can be from a silent target.
+	lacksTargets bool
 	// byKey has an element for each dependency, indexed by inputs.Binding.Key.
 	byKey map[*inputs.Dependency]map[uint64]*missing
 	// unreadable applies to all alerts. It is set if the input could not be read.
@@ -46,6 +48,8 @@ type hold struct {
 	begunBy time.Time
 	limit   time.Duration // see alertstate.Observation.Limit
 	resumed bool          // see targets.Silence
+	// lastSample precedes the missing ones. expiry is the first evaluation that it does not hold. Each is zero if it is not known.
+	lastSample, expiry time.Time
 
 	target *targets.Target // nil if Strandline is the cause
 	series labels.Labels   // one of that target
@@ -71,6 +75,22 @@ func (m *missing) addHold(h hold) {
 		}
 	}
 	m.holds = append(m.holds, h)
+}
+
+// sender returns the labels that name the sender of the target, or else its address. It omits those that the series does not
+// have, because its reader may not be allowed to see them.
+func (h hold) sender(senderOf func(labels.Labels) labels.Labels) labels.Labels {
+	name := labels.NewScratchBuilder(0)
+	senderOf(h.target.Labels()).Range(func(l labels.Label) {
+		if h.series.Get(l.Name) == l.Value {
+			name.Add(l.Name, l.Value)
+		}
+	})
+
+	if ls := name.Labels(); !ls.IsEmpty() {
+		return ls
+	}
+	return h.series.MatchLabels(true, "instance", "job")
 }
 
 // appliesTo reports whether the hold can explain that the query has not returned an alert.

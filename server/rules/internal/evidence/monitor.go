@@ -27,6 +27,8 @@ type Options struct {
 	Tolerance, Grace time.Duration
 	// Targets returns the current state of all targets.
 	Targets func() *targets.Table
+	// SenderOf returns the labels of the sender of a target, which can be empty.
+	SenderOf func(target labels.Labels) labels.Labels
 	// Skipped returns the job and instance labels of the targets that some node cannot scrape or store.
 	Skipped func() []labels.Labels
 	// Discovering reports whether the process has just started, and is still discovering its scrape targets.

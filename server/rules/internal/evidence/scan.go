@@ -26,13 +26,15 @@ const (
 // scan reads the input on which some alerts depend, or all input if they are nil.
 func (c *Check) scan(ctx context.Context, alerts []Subject) *findings {
 	f := &findings{table: c.monitor.o.Targets(), byKey: map[*inputs.Dependency]map[uint64]*missing{}}
+	f.lacksTargets = !f.table.IsComplete(c.monitor.o.Clock.Now())
+
 	for _, d := range c.Dependencies() {
 		isAffected := func(s Subject) bool { return slices.ContainsFunc(inputs.Variants(s.Labels), d.Affects) }
 		if alerts != nil && !slices.ContainsFunc(alerts, isAffected) {
 			continue
 		}
 
-		narrowed, from, ok := c.affectedSeries(f.table, d)
+		narrowed, from, ok := c.affectedSeries(f, d)
 		if !ok {
 			continue
 		}
@@ -40,7 +42,7 @@ func (c *Check) scan(ctx context.Context, alerts []Subject) *findings {
 		f.byKey[d] = map[uint64]*missing{}
 		narrowed = slices.Concat(narrowed, sharedLabels(alerts, d.Binding))
 		err := c.readTimelines(ctx, d, narrowed, from, d.At.Add(c.hindsight), func(series labels.Labels, timeline *targets.Timeline) {
-			f.record(d, series, c.inspect(f.table, d, series, timeline))
+			f.record(d, series, c.inspect(f, d, series, timeline))
 		})
 		if err != nil {
 			c.logFailure(ctx, err)
@@ -70,15 +72,23 @@ func (f *findings) record(d *inputs.Dependency, series labels.Labels, m missing)
 }
 
 // affectedSeries returns matchers and a time that cover the series of a dependency that can lack samples, if there are any.
-func (c *Check) affectedSeries(table *targets.Table, d *inputs.Dependency) (matchers []*labels.Matcher, from time.Time, ok bool) {
-	addresses, from := table.Silent(c.queryOf(d))
+func (c *Check) affectedSeries(f *findings, d *inputs.Dependency) (matchers []*labels.Matcher, from time.Time, ok bool) {
+	addresses, from := f.table.Silent(c.queryOf(d))
 	addresses = slices.AppendSeq(addresses, maps.Keys(c.skipped))
 	if len(c.skipped) > 0 {
 		from = earlier(from, d.At.Add(-c.monitor.o.Tolerance))
 	}
 
-	if c.outage != nil && d.At.After(c.outage.Start) {
-		return nil, earlier(from, c.outage.Start).Add(-seriesHistory), true
+	followsOutage := c.outage != nil && d.At.After(c.outage.Start)
+	if followsOutage {
+		from = earlier(from, c.outage.Start)
+	}
+	if f.lacksTargets {
+		from = earlier(from, d.At.Add(-c.monitor.o.Grace))
+	}
+
+	if followsOutage || f.lacksTargets {
+		return nil, from.Add(-seriesHistory), true
 	}
 	return addressMatchers(addresses), from.Add(-seriesHistory), len(addresses) > 0
 }

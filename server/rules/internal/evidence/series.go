@@ -17,11 +17,13 @@ import (
 const recoveryScrapes = 2
 
 // inspect returns what a series lacks.
-func (c *Check) inspect(table *targets.Table, d *inputs.Dependency, series labels.Labels, timeline *targets.Timeline) (m missing) {
-	status := table.StatusOf(series, c.queryOf(d))
+func (c *Check) inspect(f *findings, d *inputs.Dependency, series labels.Labels, timeline *targets.Timeline) (m missing) {
+	status := f.table.StatusOf(series, c.queryOf(d))
 	silence := status.Silence
 	if status.Silent != nil && lacksSamples(timeline, silence) {
-		m.addHold(senderHold(d, status, series, timeline))
+		m.addHold(c.senderHold(d, status, series, timeline))
+	} else if due := timeline.Deadline(); f.lacksTargets && !d.Recorded && d.At.After(due) && c.At.Before(c.expiryOf(d, due)) {
+		m.addHold(hold{startedBy: due.Add(d.Lag), begunBy: due, limit: c.monitor.o.Grace, lastSample: timeline.Last, expiry: c.expiryOf(d, due)})
 	}
 
 	// The gap of an outage also affects series without a target. Once a series has resumed, its sender is the cause.
@@ -46,14 +48,22 @@ func lacksSamples(timeline *targets.Timeline, s targets.Silence) bool {
 	return !hasArrived && s.LastSample.Sub(timeline.Last) < seriesHistory
 }
 
-func senderHold(d *inputs.Dependency, status targets.Status, series labels.Labels, timeline *targets.Timeline) hold {
+func (c *Check) senderHold(d *inputs.Dependency, status targets.Status, series labels.Labels, timeline *targets.Timeline) hold {
 	s := status.Silence
-	h := hold{startedBy: s.Since.Add(d.Lag), limit: s.Limit, target: status.Silent, series: series}
+	h := hold{startedBy: s.Since.Add(d.Lag), limit: s.Limit, target: status.Silent, series: series, lastSample: s.LastSample}
 	h.resumed = s.Resumed || timeline.Last.After(s.LastSample) // The series can arrive before up, or after the table was read.
 	if s.Kind != targets.Paused {
 		h.begunBy = s.Cause
 	}
+	if s.Kind != targets.Unfilled {
+		h.expiry = c.expiryOf(d, s.Since)
+	}
 	return h
+}
+
+// expiryOf returns the evaluation at which the samples of a dependency have been missing for the grace period.
+func (c *Check) expiryOf(d *inputs.Dependency, since time.Time) time.Time {
+	return since.Add(c.monitor.o.Grace + c.Offset + d.Offset)
 }
 
 // isInterrupted reports whether a series was receiving samples when a recent outage began, or has begun since.
@@ -72,7 +82,13 @@ func (c *Check) outageGap(d *inputs.Dependency, timeline *targets.Timeline, due 
 		return missing{}
 	}
 
-	m.addHold(hold{startedBy: c.outage.Latest.Add(d.Lag)})
+	h := hold{startedBy: c.outage.Latest.Add(d.Lag)}
+	if isOverdue && !c.outage.Ongoing() {
+		h.lastSample = timeline.Last
+		h.expiry = c.outage.End.Add(c.monitor.o.Grace + c.Offset)
+	}
+	m.addHold(h)
+
 	m.behind = isOverdue && c.isCatchUpTime()
 	m.unstorable = isOverdue && c.isLastingOutage()
 	if m.unstorable {

@@ -1,7 +1,7 @@
 package targets
 
 import (
-	"sync"
+	"iter"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -21,16 +21,12 @@ type Table struct {
 	readAt    time.Time
 	byHash    map[uint64]*Target // by the hash of the labels
 	byAddress map[Address][]*Target
-	// labelUses counts the targets that have each label.
-	labelUses func() map[labels.Label]uses
+	// isTruncated means that there are more than maxTargets.
+	isTruncated bool
 }
-
-type uses struct{ all, overdue, irregular int }
 
 func newTable(readAt time.Time, byHash map[uint64]*Target) *Table {
 	t := &Table{readAt: readAt, byHash: byHash, byAddress: map[Address][]*Target{}}
-	t.labelUses = sync.OnceValue(t.countLabels)
-
 	for _, target := range byHash {
 		address := AddressOf(target.labels)
 		t.byAddress[address] = append(t.byAddress[address], target)
@@ -38,26 +34,45 @@ func newTable(readAt time.Time, byHash map[uint64]*Target) *Table {
 	return t
 }
 
-func (t *Table) countLabels() map[labels.Label]uses {
-	counts := map[labels.Label]uses{}
-	for _, target := range t.byHash {
-		if target.timeline.Ended {
-			continue
-		}
-		isIrregular := target.isIrregular()
-		target.labels.Range(func(l labels.Label) {
-			count := counts[l]
-			count.all++
-			if target.isOverdue() {
-				count.overdue++
-			}
-			if isIrregular {
-				count.irregular++
-			}
-			counts[l] = count
-		})
+// IsCurrent reports whether the latest reads have succeeded.
+func (t *Table) IsCurrent(now time.Time) bool { return now.Sub(t.readAt) < 2*maxRest }
+
+// IsComplete reports whether the table is current, and has all targets.
+func (t *Table) IsComplete(now time.Time) bool { return t.IsCurrent(now) && !t.isTruncated }
+
+// State describes a target independently of any query.
+type State struct {
+	Labels   labels.Labels
+	Last     time.Time // of its latest sample or stale marker
+	Interval time.Duration
+	Ended    bool
+	// Silent means that its samples are much later than usual, but not for the grace period yet.
+	Silent bool
+}
+
+func (t *Target) state() State {
+	isSilent := t.timeline.measured && t.pause.seenAt.Equal(t.readAt) && !t.isGone()
+	return State{Labels: t.labels, Last: t.timeline.Last, Interval: t.timeline.Interval, Ended: t.timeline.Ended, Silent: isSilent}
+}
+
+// Lookup returns the target whose labels have a hash.
+func (t *Table) Lookup(hash uint64) (_ State, ok bool) {
+	target, ok := t.byHash[hash]
+	if !ok {
+		return State{}, false
 	}
-	return counts
+	return target.state(), true
+}
+
+// All returns the targets in no particular order.
+func (t *Table) All() iter.Seq[State] {
+	return func(yield func(State) bool) {
+		for _, target := range t.byHash {
+			if !yield(target.state()) {
+				return
+			}
+		}
+	}
 }
 
 // Silent returns the addresses of the targets that are silent for a query, and the earliest Silence.LastSample.
@@ -160,36 +175,4 @@ func (s similarity) less(other similarity) bool {
 		return !isExact
 	}
 	return s.equal < other.equal || s.equal == other.equal && s.different > other.different
-}
-
-// Sender returns the labels that name the sender of a silent target. Remote write does not mark external labels, so these
-// are the labels that cover the most targets without covering a regular one. The result only has labels of the given
-// series, because the reader of that series may not be allowed to see the others.
-func (t *Table) Sender(target *Target, series labels.Labels) labels.Labels {
-	hasStopped := target.isOverdue() && target.timeline.Last.Equal(target.pause.lastSample)
-	isExclusive := func(count uses) bool {
-		if hasStopped { // After an outage, all targets are irregular.
-			return count.overdue == count.all
-		}
-		return count.irregular == count.all
-	}
-
-	var name []labels.Label
-	most := 0
-	target.labels.Range(func(l labels.Label) {
-		count := t.labelUses()[l]
-		if l.Name == commonmodel.MetricNameLabel || series.Get(l.Name) != l.Value || !isExclusive(count) || count.all < most {
-			return
-		}
-		if count.all > most {
-			most = count.all
-			name = nil
-		}
-		name = append(name, l)
-	})
-
-	if len(name) == 0 {
-		return series.MatchLabels(true, commonmodel.InstanceLabel, commonmodel.JobLabel)
-	}
-	return labels.New(name...)
 }

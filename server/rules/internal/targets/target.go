@@ -1,7 +1,6 @@
 package targets
 
 import (
-	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -36,6 +35,9 @@ type pause struct {
 	seenAt     time.Time     // the last read during it
 	overdue    time.Duration // the longest time for which a sample was overdue
 }
+
+// Labels returns the labels of its series up.
+func (t *Target) Labels() labels.Labels { return t.labels }
 
 // slack returns by how much a sample can be later than usual without indicating a pause. A scrape can take a whole interval.
 func (t *Target) slack() time.Duration { return max(minSlack, t.timeline.Interval) }
@@ -186,15 +188,6 @@ func (t *Target) unfilledGap(q Query) (found Silence, ok bool) {
 	}
 	return found, ok
 }
-
-// isIrregular reports whether the target is overdue, or has recently been.
-func (t *Target) isIrregular() bool {
-	hasPaused := t.readAt.Sub(t.pause.seenAt) < t.grace
-	hasGap := slices.ContainsFunc(t.timeline.Gaps, func(gap Gap) bool { return t.readAt.Sub(gap.To) < t.grace })
-	return t.isOverdue() || hasPaused || hasGap
-}
-
-func (t *Target) isOverdue() bool { return t.readAt.Sub(t.timeline.Deadline()) > t.lag.usual }
 
 // isLate reports whether the sender is always late.
 func (t *Target) isLate() bool { return t.lag.usual > t.slack() }

@@ -3,9 +3,9 @@ package targets
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -171,33 +171,23 @@ func TestTargetOfASeries(t *testing.T) {
 	table := w.runUntil(3 * time.Minute)
 
 	for series, want := range map[string]string{
-		"cluster a job ksm instance k namespace shop":      `{cluster="a"}`,
+		"cluster a job ksm instance k namespace shop":      `{cluster="a", instance="k", job="ksm", namespace="monitoring"}`,
 		"cluster b job ksm instance k namespace shop":      "",
-		"cluster a job node instance n":                    `{cluster="a"}`,
-		"cluster a job node instance n device sda mode ro": `{cluster="a"}`,
+		"cluster a job node instance n":                    `{cluster="a", instance="n", job="node"}`,
+		"cluster a job node instance n device sda mode ro": `{cluster="a", instance="n", job="node"}`,
 		"cluster b":                                     "",
 		"job node instance n":                           "",
 		"cluster a job pushed instance p":               "",
-		"cluster b job db instance d pod old":           `{pod="old"}`,
+		"cluster b job db instance d pod old":           `{cluster="b", instance="d", job="db", pod="old"}`,
 		"cluster b job db instance d pod new":           "",
 		"cluster b job db instance d pod of-some-other": "",
 	} {
 		got := ""
 		if target := table.StatusOf(parse(series), Query{At: w.clock.Now()}).Silent; target != nil {
-			got = fmt.Sprint(table.Sender(target, parse(series)))
+			got = target.Labels().String()
 		}
 		require.Equal(t, want, got, series)
 	}
-}
-
-func TestSenderIsNamedAfterAGapInAllTargets(t *testing.T) {
-	dead := labels.FromStrings("cluster", "a", "job", "j", "namespace", "shop")
-	w := newWorld(0,
-		simulatedTarget{labels: dead, deliver: paused(time.Minute, never, never)},
-		simulatedTarget{labels: labels.FromStrings("cluster", "b", "job", "j", "namespace", "shop"), deliver: paused(2*time.Minute, 3*time.Minute, never)},
-	)
-	table := w.runUntil(4 * time.Minute)
-	require.Equal(t, `{cluster="a"}`, table.Sender(table.StatusOf(dead, Query{At: w.clock.Now()}).Silent, dead).String())
 }
 
 func TestFailedReadKeepsThePreviousTable(t *testing.T) {
@@ -206,4 +196,22 @@ func TestFailedReadKeepsThePreviousTable(t *testing.T) {
 	w.err = errors.New("no quorum")
 	require.Same(t, before, w.runUntil(3*time.Minute))
 	require.NotNil(t, before.StatusOf(defaultLabels(), Query{At: w.clock.Now()}).Silent)
+}
+
+//tier:long
+func TestTableIsIncompleteAboveTheLimit(t *testing.T) {
+	for count, isComplete := range map[int]bool{maxTargets: true, maxTargets + 1: false} {
+		now := epoch()
+		samples := storage.MockSeries(nil, []int64{now.UnixMilli()}, []float64{1}, nil).Iterator
+		selectUp := func(_ context.Context, _ []*labels.Matcher, _, _ time.Time, f func(storage.Series) error) (err error) {
+			for i := 0; i < count && err == nil; i++ {
+				err = f(&storage.SeriesEntry{Lset: labels.FromStrings("instance", strconv.Itoa(i)), SampleIteratorFn: samples})
+			}
+			return err
+		}
+
+		table := New(Options{Select: selectUp, Grace: grace, Clock: clock.NewManual(now), Logger: slog.New(slog.DiscardHandler)}).Current(t.Context())
+		require.True(t, table.IsCurrent(now))
+		require.Equal(t, isComplete, table.IsComplete(now))
+	}
 }

@@ -2,7 +2,7 @@ package targets
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -30,6 +30,9 @@ const (
 	// maxTargets limits the memory of a Table to about 100 MiB.
 	maxTargets = 200_000
 )
+
+// errTooManyTargets ends a read at maxTargets.
+var errTooManyTargets = errors.New("too many targets")
 
 // SelectFunc calls f for each series of a selector that has samples in a time range, until f returns an error.
 type SelectFunc func(ctx context.Context, matchers []*labels.Matcher, from, to time.Time, f func(storage.Series) error) error
@@ -78,6 +81,12 @@ func (t *Tracker) Current(ctx context.Context) *Table {
 	return t.table.Load()
 }
 
+// Recent is like Current, but adds no reads to the periodic ones.
+func (t *Tracker) Recent(ctx context.Context) *Table {
+	t.refresh(ctx, readInterval+maxAge)
+	return t.table.Load()
+}
+
 // refresh reads the targets, unless that was attempted within an interval.
 func (t *Tracker) refresh(ctx context.Context, interval time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -110,7 +119,7 @@ func (t *Tracker) noteFailure(err error) {
 	const first, period = 10, 70
 	t.failures++
 	if t.failures%period == first {
-		t.o.Logger.Warn("failed to read the series up, so alerts can resolve while their sender is silent", "err", err)
+		t.o.Logger.Warn("failed to read the series up, so silent senders are not reported", "err", err)
 	}
 }
 
@@ -126,7 +135,7 @@ func (t *Tracker) read(ctx context.Context, now time.Time) (*Table, error) {
 	from := now.Add(-t.o.Grace - maxLag).Truncate(time.Millisecond)
 	err := t.o.Select(ctx, up, from, now, func(s storage.Series) error {
 		if len(byHash) >= maxTargets {
-			return fmt.Errorf("there are more than %d targets", maxTargets)
+			return errTooManyTargets
 		}
 		if AddressOf(s.Labels()) == (Address{}) { // It would be the target of every aggregated series.
 			return nil
@@ -148,8 +157,11 @@ func (t *Tracker) read(ctx context.Context, now time.Time) (*Table, error) {
 		byHash[hash] = target
 		return nil
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, errTooManyTargets) {
 		return nil, err
 	}
-	return newTable(now, byHash), nil
+
+	table := newTable(now, byHash)
+	table.isTruncated = err != nil
+	return table, nil
 }
