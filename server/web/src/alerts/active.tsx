@@ -14,8 +14,8 @@ import { useSession } from '../session'
 import { alertPageLink, onsetChangesLink } from './alertlink'
 import { AlertValue } from './alertvalue'
 import { FiringPeriods, Strip, useHistory, type History } from './history'
-import { explainHold, holdKeywords } from './hold'
-import { HoldBadge } from './holdbadge'
+import { endedWithoutData, explainHold, holdKeywords } from './hold'
+import { HoldBadge, NoDataBadge } from './holdbadge'
 import { OwnerBadge } from './owner'
 import { Choice, Expression, Marks, Prose, Since, State, stateName } from '../parts'
 import { active, alerting, candidatesOf, idOf, own, ruleOf, seriesLabels, states, summaryOf, teamOf, type Alert, type Group, type Groups, type Placed } from './rules'
@@ -44,7 +44,8 @@ function withPast(now: Alert[], history: History, rules: Map<string, Placed[]>):
   const all = new Map(now.map(a => [a.id, a]))
   for (const [id, { labels, list }] of history.periods) {
     if (all.has(id)) continue
-    all.set(id, { id, state: 'over', labels: own(labels), annotations: {}, value: null, unit: '', began: list.at(-1)?.from ?? null, ended: Math.min(list.at(-1)?.to ?? 0, serverNow()), from: ruleOf(own(labels), rules), hold: null })
+    all.set(id, { id, state: 'over', labels: own(labels), annotations: {}, value: null, unit: '', began: list.at(-1)?.from ?? null, ended: Math.min(list.at(-1)?.to ?? 0, serverNow()), from: ruleOf(own(labels), rules), hold: null,
+      endedWithoutData: list.at(-1)?.endedWithoutData === true })
   }
   return [...all.values()].sort((a, b) => states.indexOf(a.state) - states.indexOf(b.state) || (b.ended ?? b.began ?? 0) - (a.ended ?? a.began ?? 0) || (a.id < b.id ? -1 : 1))
 }
@@ -105,6 +106,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
           {silenced.has(line.alert) && <span class="badge">{silencesOf(line.alert.labels).partial ? 'partly silenced' : 'silenced'}</span>}
           <b>{line.alert.labels.alertname}</b>{' '}
           {line.alert.hold && <HoldBadge hold={line.alert.hold} state={line.alert.state} />}
+          {line.alert.endedWithoutData && <NoDataBadge />}
           <Marks labels={line.alert.labels} names={names} />
         </span>
         <span class="summary">{summaryOf(line.alert) || <code>{line.alert.from?.rule.query}</code>}</span>
@@ -164,9 +166,10 @@ function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {
   return <p>No alerts fired in the {view.end === null ? `last ${duration(view.range)}` : `${duration(view.range)} before ${time(view.end)}`}. {plural(rules, 'alerting rule is', 'alerting rules are')} configured.</p>
 }
 
-function Details({ alert: { state, labels, annotations, value, unit, began, from, hold }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
+function Details({ alert: { state, labels, annotations, value, unit, began, from, hold, endedWithoutData: lackedData }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
   return <>
     {hold && <p class="warning">{explainHold(hold, state)}</p>}
+    {lackedData && <p class="warning">{endedWithoutData}</p>}
     <p><a href={base + alertPageLink(labels, began ?? view.end ?? serverNow(), serverNow(), from && teamOf(from))}>Open the alert's page</a> for its graph, history and delivery.</p>
     {from && began !== null && <p><a href={base + onsetChangesLink(labels, from, began, serverNow())}>What else changed?</a> <i>around {time(began)}, when this alert began</i></p>}
     {Object.entries(annotations).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}

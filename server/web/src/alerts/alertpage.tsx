@@ -15,8 +15,8 @@ import type { Span } from '../span'
 import { changesLink, parseAlertLabels } from './alertlink'
 import { Delivery } from './delivery'
 import { Strip, useAlertHistory } from './history'
-import { explainHold } from './hold'
-import { HoldBadge } from './holdbadge'
+import { endedWithoutData, explainHold } from './hold'
+import { HoldBadge, NoDataBadge } from './holdbadge'
 import { OwnerBadge } from './owner'
 import { LabelList, PairList } from './pairs'
 import { usePastAnnotations } from './pastannotations'
@@ -56,6 +56,7 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
   const graphed = useMemo(() => query === '' || isLoading ? [] : conditions(query), [query, isLoading])
   const series = from ? seriesLabels(labels, from.rule) : labels
   const lastPeriod = history.list.at(-1)
+  const lackedData = !alert && lastPeriod?.endedWithoutData === true
   const began = alert?.began ?? (lastPeriod ? lastPeriod.from - (from?.rule.duration ?? 0) : null)
   const past = usePastAnnotations(labels, from?.rule, ruleView, !alert && lastPeriod ? lastPeriod.from + 1 : null) // from is rounded down
   const annotations = alert?.annotations ?? past
@@ -68,6 +69,7 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
       <div class="detail-head">
         <h1>{name}</h1>
         {polled.data && <Status alert={alert} from={from} isCurrent={polled.error === '' && polled.warnings.length === 0} />}
+        {lackedData && <NoDataBadge />}
         {from?.group.stored && <OwnerBadge of={from.group.stored} />}
         {silenced.by.length > 0 && <span class="badge">{silenced.partial ? 'partly silenced' : 'silenced'}</span>}
       </div>
@@ -75,6 +77,7 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
       <LabelList of={labels} />
       <PollStatus on={polled} />
       {alert?.hold && <p class="warning">{explainHold(alert.hold, alert.state)}</p>}
+      {lackedData && <p class="warning">{endedWithoutData}</p>}
       {from?.rule.lastError && <p class="error">The rule is failing: {from.rule.lastError}</p>}
       {owners.length > 0 && <p class="note warning">Several teams have a rule named {name}. Show that of{' '}
         {owners.map(owner => <button key={owner} onClick={() => show({ owner })}>{owner === '' ? 'the operator' : `team ${session.teamName(owner)}`}</button>)}
@@ -153,7 +156,7 @@ function WeekHistory({ labels, rules }: { labels: Labels, rules: Map<string, Pla
       <p>{list.length === 0 ? 'No firing is recorded' : `Fired ${list.length === 1 ? 'once' : plural(list.length, 'time')}`} in the last 7 days.</p>
       <Strip history={history} list={list} />
       <ul>{list.toReversed().slice(0, maxPeriods).map(p => <li key={p.from}>
-        <time dateTime={new Date(p.from * 1000).toISOString()}>{time(p.from)}</time> {p.to >= end ? 'until now' : `for ${duration(p.to - p.from)}`}
+        <time dateTime={new Date(p.from * 1000).toISOString()}>{time(p.from)}</time> {p.to >= end ? 'until now' : `for ${duration(p.to - p.from)}`} {p.endedWithoutData && <NoDataBadge />}
       </li>)}</ul>
       {list.length > maxPeriods && <p class="note">Showing the latest {maxPeriods}.</p>}
     </>}

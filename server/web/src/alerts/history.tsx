@@ -6,7 +6,7 @@ import { duration, plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Labels } from '../result'
 import { rollupStep, stepOf, type Span } from '../span'
-import { historyQuery, lastFiringQuery, periodsOf, withExactEnds, withPeriod, type Period } from './periods'
+import { historyQuery, lastFiringQuery, noDataQuery, periodsOf, withExactEnds, withNoDataEnds, withPeriod, type Period } from './periods'
 import { idOf, ruleOf, type Placed, type Rule } from './rules'
 
 export interface Matrix { result: { metric: Labels, values: [number, string][] }[] }
@@ -34,19 +34,22 @@ function usePeriods(matchers: string[], span: Span, step: number, rules: Map<str
   const [params, every] = [{ start: String(start + step), end: String(end), step: String(step), limit: String(most) }, span.end === null ? refresh : 0]
   const fired = usePolled<Matrix>('query_range', { query: historyQuery(matchers, step), ...params }, every)
   const last = usePolled<Matrix>('query_range', { query: lastFiringQuery(matchers, step, resolution), ...params }, every)
+  const noData = usePolled<Matrix>('query_range', { query: noDataQuery(matchers, step), ...params }, every)
   const periods = useMemo(() => {
+    const noDataEnds = new Map(noData.data?.result.map(r => [idOf(r.metric), r.values]))
     const lastSamples = new Map(last.data?.result.map(r => [idOf(r.metric), r.values]))
     const all = new Map(fired.data?.result.map(({ metric, values }) => {
       const [id, placed] = [idOf(metric), ruleOf(metric, rules)]
       const list = periodsOf(values, step, placed?.rule.duration)
-      return [id, { labels: metric, list: last.data && last.error === '' ? withExactEnds(list, lastSamples.get(id) ?? [], step, resolution, placed?.group.interval ?? 15) : list }]
+      const exact = last.data && last.error === '' ? withExactEnds(list, lastSamples.get(id) ?? [], step, resolution, placed?.group.interval ?? 15) : list
+      return [id, { labels: metric, list: withNoDataEnds(exact, noDataEnds.get(id) ?? [], step) }]
     }))
     for (const { labels, from } of span.end === null ? [...rules.values()].flat().flatMap(p => firingOf(p.rule)) : []) {
       const id = idOf(labels)
       all.set(id, { labels, list: withPeriod(all.get(id)?.list ?? [], { from, to: end }) })
     }
     return all
-  }, [fired.data, last.data, last.error, rules, span.end, end])
+  }, [fired.data, last.data, last.error, noData.data, rules, span.end, end])
   return { start, end, periods, loaded: fired.data !== null, error: <PollStatus on={fired.error === '' && last.error !== '' ? last : fired} /> }
 }
 
@@ -84,6 +87,6 @@ export function FiringPeriods({ labels, span, rules }: { labels: Labels, span: S
   return <>
     {error}
     {loaded && <p>{list.length === 0 ? 'Did not fire in this time range' : `Fired ${list.length === 1 ? 'once' : plural(list.length, 'time')} in this time range: `}
-      {list.slice(0, maxPeriods).map((s, i) => <span key={s.from}>{i > 0 && ', '}<time dateTime={new Date(s.from * 1000).toISOString()}>{time(s.from)}</time> {s.to >= end ? ongoing : `for ${duration(s.to - s.from)}`}</span>)}{list.length > maxPeriods && ' and earlier'}.</p>}
+      {list.slice(0, maxPeriods).map((s, i) => <span key={s.from}>{i > 0 && ', '}<time dateTime={new Date(s.from * 1000).toISOString()}>{time(s.from)}</time> {s.to >= end ? ongoing : `for ${duration(s.to - s.from)}`}{s.endedWithoutData && ' (ended without data)'}</span>)}{list.length > maxPeriods && ' and earlier'}.</p>}
   </>
 }

@@ -30,12 +30,17 @@ test('a held alert keeps its state', () => {
 })
 
 test.each([
-  [sender, 'firing', 'data from the sender {cluster="eu"} is missing, so it keeps firing'],
-  [sender, 'pending', 'data from the sender {cluster="eu"} is missing, so its timer is paused'],
-  ['Strandline', 'firing', 'Strandline could not collect or read its data, so it keeps firing'],
-  [null, 'pending', 'its data is missing, so its timer is paused'],
+  [sender, 'firing', 'data from the sender {cluster="eu"} has been missing. It keeps firing'],
+  [sender, 'pending', 'data from the sender {cluster="eu"} has been missing. Its timer is paused'],
+  ['Strandline', 'firing', 'Strandline has not been able to collect or read its data. It keeps firing'],
+  [null, 'pending', 'its data has been missing. Its timer is paused'],
 ])('the explanation names the cause %s and its effect on a %s alert', (by, state, want) => {
-  expect(explainHold({ since, by }, state)).toContain(`since ${time(since)} because ${want} until`)
+  expect(explainHold({ since, by }, state)).toContain(`because ${want} until`)
+})
+
+test('the explanation has the last sample and the end of the hold', () => {
+  const hold = holdOf({ heldSince, heldBy: sender, silentSince: '2027-01-04T11:55:00.5Z', heldUntil: '2027-01-04T12:05:00.5Z' })
+  expect(hold && explainHold(hold, 'firing')).toContain(`missing since ${time(since - 300)}. It keeps firing until the data arrives, or until ${time(since + 300)} at the latest.`)
 })
 
 test.each([

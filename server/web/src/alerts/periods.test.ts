@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { periodsOf, simulate, withExactEnds, withPeriod } from './periods'
+import { periodsOf, simulate, withExactEnds, withPeriod, withNoDataEnds } from './periods'
 
 test('a period starts when the alert started firing, not at the start of the step', () => {
   expect(periodsOf([[2000, '1900'], [3000, '1900'], [5000, '1']], 1000, 60)).toEqual([{ from: 1960, to: 3000 }, { from: 4000, to: 5000 }])
@@ -32,4 +32,9 @@ test.each([
 test('keep_firing_for extends and joins firing periods, but not pending ones', () => {
   const values = [60, 180, 240, 420, 900].map((t): [number, string] => [t, '1'])
   expect(simulate(values, 60, 60, 120)).toEqual([{ from: 240, to: 600 }])
+})
+
+test('only the period that ended without data is marked', () => {
+  const list = [{ from: 0, to: 100 }, { from: 200, to: 310 }, { from: 400, to: 600 }]
+  expect(withNoDataEnds(list, [[315, '1']], 15).map(p => p.endedWithoutData)).toEqual([undefined, true, undefined])
 })

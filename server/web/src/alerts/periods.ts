@@ -1,5 +1,9 @@
 /** A period during which an alert fired, in Unix seconds. */
-export interface Period { from: number, to: number }
+export interface Period {
+  from: number
+  to: number
+  endedWithoutData?: boolean
+}
 
 /**
  * Returns a query for the history of the alerts that match. It has a value for each step in which an
@@ -24,6 +28,15 @@ export function withExactEnds(list: Period[], lastSamples: [number, string][], s
     const end = Math.max(from, to - step, Number(byStep.get(to) ?? from)) + interval
     return { from, to: end + resolution > to ? to : end }
   })
+}
+
+/** Returns a query that has a value for each step in which an alert ended because its data was missing. */
+export const noDataQuery = (matchers: string[], step: number): string => `max_over_time(ALERTS_NO_DATA{${matchers.join(',')}}[${step}s])`
+
+/** Marks the last period that has ended by each result of noDataQuery. The end of a period can be one step early or late. */
+export function withNoDataEnds(list: Period[], ends: [number, string][], step: number): Period[] {
+  const ended = new Set(ends.map(([t]) => list.findLast(p => p.from < t && p.to <= t + step)))
+  return list.map(p => ended.has(p) ? { ...p, endedWithoutData: true } : p)
 }
 
 /** Adds a period to a sorted list, and merges it with those that it touches. */

@@ -72,6 +72,7 @@ export interface Alert {
   ended: number | null
   from: Placed | null // null: the rule is gone
   cannotSilence?: boolean // the user's team does not own it
+  endedWithoutData?: boolean
   hold: Hold | null // null: it is not held, or is shown for a time in the past
 }
 

@@ -7,7 +7,7 @@ import { ServerError, type Params } from '../server'
 import type { Client } from './cost'
 import { discover, probesOf } from './discovery'
 import { affordableGraph, incidentsOf, narrowed } from './incidents'
-import { alertSummary, atRisk, hasOnlyOwnMetrics, sloSummary, userMetrics } from './summary'
+import { alertSummary, atRisk, hasOnlyOwnMetrics, sloSummary, targetSummary, userMetrics } from './summary'
 
 const period = { start: 1000, end: 2800 }
 const { signal } = new AbortController()
@@ -154,4 +154,16 @@ test('any other metric or job means that data arrives', () => {
 
 test('the metrics of the scraper are not listed as those of the user', () => {
   expect(userMetrics(['node_load1', 'prometheus_sd_failed_configs', 'prometheus_target_sync_failed_total'])).toEqual(['node_load1'])
+})
+
+test.each([
+  [0, 50, 0, 0, 'ok', 'All up'],
+  [2, 50, 0, 0, 'failing', '2 down'],
+  [0, 50, 3, 0, 'ticket', '3 silent'],
+  [0, 50, 50, 1, 'failing', '50 silent'],
+  [1, 50, 50, 1, 'failing', '1 down, 50 silent'],
+  [0, 0, 50, 1, 'failing', '50 silent'],
+  [0, 0, 0, 0, 'unknown', 'No targets'],
+])('%i of %i targets down, with %i silent targets and %i silent senders', (down, total, targets, senders, state, headline) => {
+  expect(targetSummary(down, total, { targets, senders: Array.from({ length: senders }) })).toMatchObject({ state, headline })
 })

@@ -6,13 +6,14 @@ import { silencer } from '../alerts/silences'
 import type { Objective } from '../alerts/slo'
 import { useSilences } from '../cluster/health'
 import { Page } from '../page'
-import { PollStatus, usePolled } from '../polled'
+import { PollStatus, usePolled, type Polled } from '../polled'
 import { useSession } from '../session'
 import { parseSpan, putSpan, useGrowth, type Span } from '../span'
 import { FiringAlerts } from './alerts'
 import { Dashboards, useDiscovery } from './dashboards'
 import { isBuiltIn } from './discovery'
 import { incidentsOf } from './incidents'
+import { SilentSenders, useSilent } from './senders'
 import { SLOsAtRisk } from './slos'
 import { SendData, SomeMetrics, useArrivals } from './start'
 import { alertSummary, sloSummary, targetSummary } from './summary'
@@ -28,6 +29,8 @@ function show(span: Span, way?: Way): void {
   putSpan(p, span)
   go(`?${p.toString()}`, way)
 }
+
+const isReliable = (p: Polled<unknown>): boolean => p.data !== null && p.error === '' && p.warnings.length === 0
 
 const zoom = (span: Span): void => show(span, 'zoom')
 
@@ -52,6 +55,7 @@ export function Overview(): JSX.Element {
   const slos = usePolled<{ objectives: Objective[] }>('slo', {}, sloRefresh)
   const objectives = slos.data?.objectives ?? []
   const targets = useTargetCounts()
+  const silent = useSilent()
 
   const arrivals = useArrivals()
   const dashboards = useDiscovery(span, String(arrivals?.isEmpty === true))
@@ -67,11 +71,12 @@ export function Overview(): JSX.Element {
       <div class="tiles">
         <PolledTile name="Alerts" to="alerts" source={rules} summary={alertSummary(alerts, rules.data?.groups.flatMap(g => g.rules) ?? [])} />
         <PolledTile name="SLOs" to="alerts?show=objectives" source={slos} summary={sloSummary(objectives)} />
-        <PolledTile name="Targets" to="targets" source={targets.polled} summary={targetSummary(targets.down, targets.total)} />
+        <PolledTile name="Targets" to="targets" source={isReliable(targets.polled) ? silent : targets.polled} summary={targetSummary(targets.down, targets.total, silent.data ?? { targets: 0, senders: [] })} />
         {!session.scoped && <ServerTile silences={silences} />}
       </div>
       {!session.denied && <PollStatus on={rules} />}
       {span.end !== null && <p class="note">The graphs show a fixed time range. The states of alerts, SLOs and targets are current.</p>}
+      <SilentSenders of={silent} />
       <FiringAlerts incidents={incidents} span={span} zoom={zoom} />
       <div class="risks">
         <SLOsAtRisk objectives={objectives} />

@@ -59,11 +59,19 @@ export function sloSummary(objectives: Risk[]): Summary {
   return { state: isUrgent ? 'failing' : 'ticket', headline: `${count(risky.length)} at risk`, detail }
 }
 
-export function targetSummary(down: number, total: number): Summary {
-  if (total === 0) return { state: 'unknown', headline: 'No targets', detail: 'No job reports the metric up' }
+/**
+ * Summarizes the targets. total includes a silent target until its last sample is too old. Targets also go silent when their pod
+ * is replaced, so only a silent sender is a failure.
+ */
+export function targetSummary(down: number, total: number, silent: { targets: number, senders: unknown[] }): Summary {
+  if (total + silent.targets === 0) return { state: 'unknown', headline: 'No targets', detail: 'No job reports the metric up' }
 
-  const detail = plural(total, 'target')
-  return down > 0 ? { state: 'failing', headline: `${count(down)} down`, detail } : { state: 'ok', headline: 'All up', detail }
+  const headline = [down > 0 && `${count(down)} down`, silent.targets > 0 && `${count(silent.targets)} silent`].filter(Boolean).join(', ')
+  if (silent.senders.length > 0) return { state: 'failing', headline, detail: `${plural(silent.senders.length, 'sender')} stopped writing` }
+
+  const detail = silent.targets > 0 ? 'Samples stopped without stale markers' : plural(total, 'target')
+  if (down > 0) return { state: 'failing', headline, detail }
+  return silent.targets > 0 ? { state: 'ticket', headline, detail } : { state: 'ok', headline: 'All up', detail }
 }
 
 const ownMetric = /^(strandline_|go_|process_|scrape_|promhttp_|prometheus_(sd|target|template)_|up$|ALERTS)/
