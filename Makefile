@@ -25,15 +25,14 @@ RELEASE_GO := go1.27.5
 RELEASED := 0e2d8045
 # The files in cmd/strandline/internal/compat that follow an upgrade step of the next release. See compat-check.
 CHANGED_PROGRAMS :=
-# Earlier releases, for the tests that require a release without some feature.
-BEFORE_ROLLUPS := 6b456646
+# Only test-headroom compares with these earlier releases, which have no memory budget for jobs and for reads.
 BEFORE_JOBS := bbbf4ce2
-BEFORE_HEALTH := 5affd252
 BEFORE_RULES := fcf1f6b6
-BEFORE_ZONES := b1dddc9
+# The commit of the release whose data `make freeze` writes.
+RELEASE := $(RELEASED)
 # $(call released,COMMITS) lists the binaries of releases.
 released = $(addprefix $(CACHE)/released/,$(1))
-RELEASES := $(call released,$(RELEASED) $(BEFORE_ROLLUPS) $(BEFORE_JOBS) $(BEFORE_HEALTH) $(BEFORE_RULES) $(BEFORE_ZONES))
+RELEASES := $(call released,$(RELEASED))
 FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEED := 1
@@ -319,7 +318,7 @@ lane/%:
 		echo "$$target $$result in $${SECONDS}s"; \
 	done; exit $$status
 
-# The releases are built one at a time, because concurrent go commands would each compile the dependencies that they share.
+# The binaries are built one at a time, because concurrent go commands would each compile the dependencies that they share.
 test-integration: setup $(TESTTIER) ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, arm64, long and race tests; installs their tools
 	@$(call compile,invariants,./...)
 	@$(MAKE) --no-print-directory test-binary $(RELEASES)
@@ -345,11 +344,14 @@ test-browser: setup $(TESTTIER) ## test the web UI in Chromium; single sign-on a
 test-peers: setup $(TESTTIER) ## test with Prometheus, VictoriaMetrics and S3 servers
 	$(GO_TEST) $(call packages,peers) $(call tier,peers)
 
-test-released: setup $(TESTTIER) $(RELEASES) ## test mixed clusters with the latest release, and the data of earlier ones
-	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(call released,$(RELEASED)) \
-		-before-rollups $(call released,$(BEFORE_ROLLUPS)) -before-jobs $(call released,$(BEFORE_JOBS)) \
-		-before-health $(call released,$(BEFORE_HEALTH)) -before-rules $(call released,$(BEFORE_RULES)) \
-		-before-zones $(call released,$(BEFORE_ZONES))
+test-released: setup $(TESTTIER) $(RELEASES) ## test upgrades, rollbacks and mixed clusters with the latest release
+	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(call released,$(RELEASED))
+
+# A bucket records the host name of its writer, so the release runs under a neutral one. The test runs no binary of this version.
+.PHONY: freeze
+freeze: $(call released,$(RELEASE)) ## let a release write its data for TestFrozenData; RELEASE=COMMIT selects another than the latest; requires Linux
+	STRANDLINE_BINARY=$< $(GO_TEST) -exec "unshare --map-root-user --uts sh -c 'hostname frozen && exec \"\$$@\"' sh" \
+		./$(E2E) -run '^TestFreeze$$' -freeze $<
 
 test-aged: $(TESTTIER) ## run every job on a store with years of churn, under a memory limit
 	$(GO_TEST) $(call packages,aged) $(call tier,aged)
@@ -488,7 +490,7 @@ compat-check: ## fail if a program that uses the documented Go API has changed s
 	[ -z "$$changed" ] || { echo "$$changed"; \
 		echo "These programs must work as they were in $(COMPAT_BASE). Restore them, or see $(COMPAT)/doc.go."; exit 1; }
 
-$(RELEASES): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
+$(call released,$(sort $(RELEASED) $(RELEASE) $(BEFORE_JOBS) $(BEFORE_RULES))): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
 	cd $(<D) && $(LAZY_GC) go build -buildvcs=false -ldflags=-w -o $@ ./cmd/strandline
 
 soak: setup $(TESTTIER) ## run the fault tests at full size; takes several hours

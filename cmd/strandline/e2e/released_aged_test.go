@@ -2,10 +2,8 @@ package e2e
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -14,7 +12,6 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -26,10 +23,8 @@ const (
 )
 
 // TestReleasedClusterWithOldHistory upgrades a cluster of the latest release node by node and rolls it back, while it
-// receives writes. It has months of churned history from an HA pair, in the wide blocks of an earlier release. At each
-// step, all replicas must have the same hash and results, while each divides the blocks that the retention cutoff has reached.
-// The upgrade from a release without shared rollups holds the feature level, so that release can still read the data. Finally,
-// the level is raised, which converts the rollups. Only the latest release then accepts the data.
+// receives writes. It has months of churned history from an HA pair, in wide blocks. At each step, all replicas must have the
+// same hash and results, while each divides the blocks that the retention cutoff has reached.
 //
 //tier:released
 func TestReleasedClusterWithOldHistory(t *testing.T) {
@@ -39,8 +34,8 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 	today := time.Now().Truncate(day)
 	days := 84 + int(today.Sub(time.Unix(0, 0))/day)%28 // from the start of a cold window
 	oldest := today.Add(-time.Duration(days) * day)
-	retentionDays := days + 2
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeJobs, *beforeJobs, *beforeJobs}}
+	retentionDays := 400 // A shorter retention would result in narrow blocks.
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
 	c.more = func(string) []string {
 		return []string{fmt.Sprint("--shards=", churnShards), fmt.Sprintf("--retention=%dd", retentionDays), "--flush-interval=2s"}
 	}
@@ -50,12 +45,8 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 		require.NoError(t, writeRetrying(t.Context(), c.nodes[0], churnedPairs(d, oldest.Add(time.Duration(d)*day))))
 	}
 	for i := range c.nodes {
-		c.awaitOldestBlocks(t, i, "wide and deduplicated", func(b shard.BlockRef) bool {
-			return b.MaxT-b.MinT > (27*day).Milliseconds() && b.DedupedBy > 0
-		})
+		c.awaitOldestBlocks(t, i, "wide and deduplicated", isWideAndDeduplicated)
 	}
-
-	c.replaceAll(t, *beforeRollups)
 
 	// The query omits the days that will expire, but includes the rest of their blocks.
 	queriedDays := days - 5
@@ -66,6 +57,7 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 	wantHourly := seriesOf(t, c.nodes[0].base, "query_range", hourly)
 	require.Len(t, wantHourly, 1)
 
+	retentionDays = days + 2
 	c.replaceAll(t, *latest)
 	l := newLedger()
 	first := time.Now().Add(-time.Hour).UnixMilli()
@@ -91,60 +83,17 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 	restart(1, *latest)
 	restart(2, *latest)
 	restart(0, program)
-	narrow := func(b shard.BlockRef) bool { return b.MaxT-b.MinT < (7 * day).Milliseconds() }
-	c.awaitOldestBlocks(t, 0, "narrow", narrow)
+	c.awaitOldestBlocks(t, 0, "narrow", isNarrow)
 	c.sameHashes(t)
 	restart(1, program)
 	restart(2, program)
 	for i := range c.nodes {
 		restart(i, *latest)
 	}
-	c.awaitOldestBlocks(t, 0, "still narrow", narrow)
+	c.awaitOldestBlocks(t, 0, "still narrow", isNarrow)
 	c.nodes[0].terminate(t)
-	for _, release := range []string{*latest, *beforeRollups} {
-		check := start(t, release, "check", "data", filepath.Join(c.dir, "n1"))
-		require.NoError(t, check.awaitExit(t), "%s", check.wrote())
-	}
-	require.NotContains(t, c.rollupVersions(t), sharedRollupsVersion)
-
-	c.launch(t, 0)
-	c.await(t, 0)
-	for _, binary := range []string{*beforeRollups, program} {
-		c.replaceAll(t, binary)
-		for _, n := range c.nodes {
-			require.Equal(t, wantHourly, seriesOf(t, n.base, "query_range", hourly))
-		}
-	}
-	require.Contains(t, strand(t, "cluster", "status", "--server", c.nodes[0].base), "only an explicit action raises the level above 11")
-
-	strand(t, "feature-level", "raise", fmt.Sprint(engine.LevelSharedRollups), "--server", c.nodes[0].base)
-	awaitMaintenance(t, "converted rollups", func() bool { return slices.Equal(c.rollupVersions(t), []uint32{sharedRollupsVersion}) })
-	for _, n := range c.nodes {
-		require.Equal(t, wantHourly, seriesOf(t, n.base, "query_range", hourly))
-	}
-
-	restart(0, *latest)
-	c.nodes[0].terminate(t)
-	c.programs[0] = *beforeRollups
-	c.launch(t, 0)
-	rejectsNewerFormat(t, c.nodes[0].child)
-}
-
-const sharedRollupsVersion uint32 = 3
-
-// rollupVersions returns the distinct format versions of the cold rollup files of all nodes.
-func (c *trio) rollupVersions(t *testing.T) (versions []uint32) {
-	t.Helper()
-	names, err := filepath.Glob(filepath.Join(c.dir, "n?", "shards", "*", "cold", "*.rollup.tbl"))
-	require.NoError(t, err)
-	for _, name := range names {
-		const fromEnd = 32                              // see shard/block/FORMAT.md
-		if file, err := os.ReadFile(name); err == nil { // A compaction can remove it.
-			versions = append(versions, binary.LittleEndian.Uint32(file[len(file)-fromEnd:]))
-		}
-	}
-	slices.Sort(versions)
-	return slices.Compact(versions)
+	check := start(t, *latest, "check", "data", filepath.Join(c.dir, "n1"))
+	require.NoError(t, check.awaitExit(t), "%s", check.wrote())
 }
 
 // churnedPairs returns the samples that both senders of an HA pair have for the pods of one day, and those of a

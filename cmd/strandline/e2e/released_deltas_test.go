@@ -1,10 +1,8 @@
 package e2e
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -12,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/engine"
 )
 
@@ -66,55 +63,4 @@ func TestReleasedClusterWithDeltas(t *testing.T) {
 			})
 		}
 	}
-}
-
-// TestReleasedRollbackWithDeltas checks that deltas do not end the rollback of an upgraded server, that their increase is
-// correct in both versions, and that the next upgrade starts a new hold.
-//
-//tier:released
-func TestReleasedRollbackWithDeltas(t *testing.T) {
-	t.Parallel()
-	needRelease(t, *beforeJobs)
-	dir := t.TempDir()
-	addr := freeAddr(t)
-	oldArgs := []string{"serve", "--data", dir, "--listen", addr, "--self-scrape-interval=0"}
-	serveOld := func() *strandline {
-		s := &strandline{child: start(t, *beforeJobs, oldArgs...), base: "http://" + addr}
-		awaitReady(t, s.child, s.base+"/-/ready")
-		return s
-	}
-	holdOf := func(s *strandline) *engine.LevelHold {
-		var status admin.FeatureLevel
-		require.NoError(t, json.Unmarshal([]byte(strand(t, "feature-level", "--server", s.base, "--format", "json")), &status))
-		return status.Hold
-	}
-	s := serveOld()
-	body, _ := newLedger().request(0, 10, time.Now().UnixMilli())
-	status, text, err := post(t.Context(), http.DefaultClient, s.base, v1, body)
-	require.True(t, err == nil && status == http.StatusNoContent, "%v %d %s", err, status, text)
-	s.terminate(t)
-
-	s = serve(t, dir)
-	end, total := sendDeltas(t, time.Now().Add(-time.Hour).Truncate(time.Second), s.base)
-	checkIncrease := func(s *strandline) {
-		t.Helper()
-		result := seriesOf(t, s.base, "query", url.Values{"query": {"floor(sum(increase(delta_requests_total[10m])))"}, "time": {seconds(end)}})
-		require.Contains(t, strings.Join(result, ""), fmt.Sprintf(`,"%d"]`, total))
-	}
-	checkIncrease(s)
-	first := holdOf(s)
-	require.NotNil(t, first)
-	s.terminate(t)
-
-	s = serveOld()
-	checkIncrease(s)
-	s.terminate(t)
-
-	s = serve(t, dir)
-	require.NotEqual(t, first.Until, holdOf(s).Until)
-	strand(t, "feature-level", "raise", "--server", s.base)
-	require.Nil(t, holdOf(s))
-	checkIncrease(s)
-	s.terminate(t)
-	rejectsNewerFormat(t, start(t, *beforeJobs, oldArgs...))
 }

@@ -84,30 +84,26 @@ func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 		}
 	}
 	c.nodes[2].terminate(t)
-	c.programs[2] = *beforeRules
-	c.launch(t, 2)
-	rejectsNewerFormat(t, c.nodes[2].child)
+	c.requireLevel(t, 2, engine.LevelSummaries)
 }
 
 // TestReleasedClusterWithDownsamplingRule checks that upgraded nodes postpone downsampling while a node is
 // below the feature level for irregular series, that they can be rolled back meanwhile, and that they keep
-// irregular series raw after the level has been raised.
+// irregular series raw afterwards. TestFrozenDownsamplingRule covers the hold after an upgrade.
 //
 //tier:released
 func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	t.Parallel()
 	needRelease(t, *latest)
-	const series, samples = 8, 120 // of each metric, and per series
 	dir := t.TempDir()
 	config, file := filepath.Join(dir, "strandline.yml"), filepath.Join(dir, "history.jsonl")
-	require.NoError(t, os.WriteFile(config, []byte("retention-rules:\n- {match: '{job=\"meter\"}', keep: 1y, downsample-after: 1d}\n"), 0o600))
+	require.NoError(t, os.WriteFile(config, []byte("retention-rules:\n- {match: '{source=\"meter\"}', keep: 1y, downsample-after: 1d}\n"), 0o600))
 	at := time.Now().Add(-120 * time.Hour).Truncate(time.Hour)
-	require.NoError(t, os.WriteFile(file, meterHistory(t, at, series, samples), 0o600))
+	require.NoError(t, os.WriteFile(file, meterHistory(t, at), 0o600))
 
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
 	c.more = func(string) []string { return []string{"--shards=1", "--config", config} }
 	c.holdReleased(engine.LevelVerified - 1)
-	c.holdUpgrades(t)
 	c.place(t)
 	c.form(t)
 	change := func(i int, to string) {
@@ -117,62 +113,75 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 		c.await(t, i)
 	}
 	checkTotals := func(when string) {
-		expr := fmt.Sprintf(`sum(count_over_time(regular[30m] @ %[1]d)) + sum(count_over_time(irregular[30m] @ %[1]d))`, at.Unix()+1800)
 		for _, n := range c.nodes {
-			require.Contains(t, strings.Join(seriesOf(t, n.base, "query", url.Values{"query": {expr}}), ""), fmt.Sprintf(`,"%d"]`, 2*series*samples), when)
+			checkMeterTotals(t, n, at, when)
 		}
 	}
-	rawSeries := func(metric string) (n int) {
-		for _, s := range seriesOf(t, c.nodes[0].base, "query", url.Values{"query": {metric + "[30m]"}, "time": {fmt.Sprint(at.Unix() + 1800)}}) {
-			if strings.Count(s, "],[") == samples-1 {
-				n++
-			}
-		}
-		return n
-	}
+	rawSeries := func(metric string) int { return rawMeterSeries(t, c.nodes[0], metric, at) }
 	awaitLog := func(text string) {
 		awaitMaintenance(t, text, func() bool { return bytes.Contains(c.nodes[0].wrote(), []byte(text)) })
 	}
 
-	awaitLog("raised the feature level") // That release applies the rule, so later samples need no confirmation.
-	c.restart(t, 1)                      // Meanwhile, the leader commits the cutoffs of the rule.
-	c.replaceAll(t, *latest)
+	awaitLog("downsampling is postponed")
 	change(1, program)
 	change(0, program) // the preferred leader of the shard
 	strand(t, "import", file, "--server", c.nodes[0].base)
 	awaitLog("downsampling is postponed")
-	require.Equal(t, series, rawSeries("regular"), "series that wait for the upgrade")
+	require.Equal(t, meterSeries, rawSeries("regular"), "series that wait for the upgrade")
 	change(1, *latest)
 	checkTotals("after the rollback")
 	change(1, program)
 	change(2, program)
-	awaitLog("feature level 9 is postponed until")
-	require.Equal(t, series, rawSeries("regular"), "series that wait for the end of the hold")
-	strand(t, "feature-level", "raise", "--server", c.nodes[0].base)
-	awaitMaintenance(t, "downsampling", func() bool { return rawSeries("regular") == 0 })
-	require.Equal(t, series, rawSeries("irregular"), "irregular series that stay raw")
+	awaitMaintenance(t, "downsampling", func() bool {
+		// The held release has postponed the rule, so the imported samples can require a confirmation.
+		_, _ = run(t, "retention", "confirm", "--server", c.nodes[0].base, "--yes")
+		time.Sleep(2 * time.Second)
+		return rawSeries("regular") == 0
+	})
+	require.Equal(t, meterSeries, rawSeries("irregular"), "irregular series that stay raw")
 	checkTotals("after the upgrade")
 	c.sameHashes(t)
 
 	c.nodes[2].terminate(t)
-	c.programs[2] = *beforeHealth
-	c.launch(t, 2)
-	rejectsNewerFormat(t, c.nodes[2].child)
+	c.requireLevel(t, 2, engine.LevelVerified)
+}
+
+// The size of meterHistory.
+const (
+	meterSeries  = 8   // of each metric
+	meterSamples = 120 // per series
+)
+
+func checkMeterTotals(t *testing.T, s *strandline, from time.Time, when string) {
+	t.Helper()
+	expr := fmt.Sprintf(`sum(count_over_time(regular[30m] @ %[1]d)) + sum(count_over_time(irregular[30m] @ %[1]d))`, from.Unix()+1800)
+	require.Contains(t, strings.Join(seriesOf(t, s.base, "query", url.Values{"query": {expr}}), ""), fmt.Sprintf(`,"%d"]`, 2*meterSeries*meterSamples), when)
+}
+
+// rawMeterSeries returns the number of series of a metric that have all of their samples.
+func rawMeterSeries(t *testing.T, s *strandline, metric string, from time.Time) (n int) {
+	t.Helper()
+	for _, series := range seriesOf(t, s.base, "query", url.Values{"query": {metric + "[30m]"}, "time": {fmt.Sprint(from.Unix() + 1800)}}) {
+		if strings.Count(series, "],[") == meterSamples-1 {
+			n++
+		}
+	}
+	return n
 }
 
 // meterHistory returns JSON lines for a half hour of the metrics regular and irregular. The latter reports
 // every 2 seconds under load, and every 55 seconds otherwise.
-func meterHistory(t *testing.T, from time.Time, series, samples int) []byte {
+func meterHistory(t *testing.T, from time.Time) []byte {
 	t.Helper()
 	var lines bytes.Buffer
 	for _, metric := range []string{"regular", "irregular"} {
 		var times, values []int64
 		at := from.UnixMilli() + 1000
-		for i := range samples {
+		for i := range meterSamples {
 			step, watts := int64(15_000), int64(100)
 			switch {
 			case metric == "regular":
-			case i < samples/5:
+			case i < meterSamples/5:
 				step = 55_000
 			default:
 				step, watts = 2000, 2000
@@ -181,8 +190,8 @@ func meterHistory(t *testing.T, from time.Time, series, samples int) []byte {
 			values = append(values, watts+int64(i%7))
 			at += step
 		}
-		for s := range series {
-			labels := map[string]string{"__name__": metric, "job": "meter", "s": fmt.Sprint(s)}
+		for s := range meterSeries {
+			labels := map[string]string{"__name__": metric, "source": "meter", "s": fmt.Sprint(s)}
 			require.NoError(t, json.NewEncoder(&lines).Encode(map[string]any{"metric": labels, "values": values, "timestamps": times}))
 		}
 	}

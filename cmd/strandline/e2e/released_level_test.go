@@ -88,7 +88,7 @@ func writeJittered(t *testing.T, base string, n int, end time.Time) {
 }
 
 // TestReleasedClusterWithHistograms upgrades a cluster under a load of native histograms and of scrapes with jitter. It can be
-// rolled back until its feature level is raised explicitly, and a release without that level rejects it afterwards.
+// rolled back until its feature level is raised explicitly.
 //
 //tier:released
 func TestReleasedClusterWithHistograms(t *testing.T) {
@@ -184,10 +184,5 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 	require.Len(t, seriesOf(t, reference.base, "query", raw), jitteredSeries*jittered)
 	require.Equal(t, seriesOf(t, reference.base, "query", raw), seriesOf(t, bases[0], "query", raw))
 	c.nodes[2].terminate(t)
-	for _, release := range []string{*beforeZones, *beforeJobs} {
-		c.programs[2] = release
-		c.launch(t, 2)
-		rejectsNewerFormat(t, c.nodes[2].child)
-	}
-	t.Logf("the released version reports: %s", c.nodes[2].wrote())
+	c.requireLevel(t, 2, engine.LevelDenseBlocks)
 }

@@ -84,11 +84,11 @@ func TestReleasedReads(t *testing.T) {
 //
 //tier:released
 func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
-	needRelease(t, *beforeRules)
+	needRelease(t, *latest)
 	dir, addr := t.TempDir(), freeAddr(t)
 	launch := func(binary string) *strandline {
 		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", addr, "--self-scrape-interval=0")
-		limit := "256MiB"
+		limit := "1GiB"
 		if binary == program {
 			limit = "144MiB"
 		}
@@ -107,7 +107,7 @@ func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
 	}
 	const batches = 48 // of 1 MB; the new limit of series is below 40 MB
 	var s *strandline
-	for _, binary := range []string{*beforeRules, program} {
+	for _, binary := range []string{*latest, program} {
 		if s != nil {
 			s.terminate(t)
 		}

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"net/http"
@@ -19,15 +18,12 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-// The binaries of earlier releases, newest first. The Makefile specifies their commits. Mixed clusters use the latest one,
-// unless they test a fallback for an earlier one.
+// The binaries of earlier releases. The Makefile specifies their commits. Only the latest one may share a cluster with this
+// version, and only the tier headroom uses the others. TestFrozenData covers the data of all releases.
 var (
-	latest        = flag.String("latest", "", "binary of the latest release")
-	beforeRollups = flag.String("before-rollups", "", "binary of a release without reports of slow disks, and the rollups of feature level 12")
-	beforeJobs    = flag.String("before-jobs", "", "binary of a release without a memory budget for jobs, team IDs and feature level 10")
-	beforeHealth  = flag.String("before-health", "", "binary of a release without health records, forwarding and feature level 9")
-	beforeRules   = flag.String("before-rules", "", "binary of a release without stored rules and the assignment of work")
-	beforeZones   = flag.String("before-zones", "", "binary of a release without zones, healing and the feature levels above 2")
+	latest      = flag.String("latest", "", "binary of the latest release")
+	beforeJobs  = flag.String("before-jobs", "", "binary of a release without a memory budget for jobs")
+	beforeRules = flag.String("before-rules", "", "binary of a release without a memory budget for reads")
 )
 
 // needRelease skips the test unless the binary of an earlier version was specified.
@@ -157,45 +153,11 @@ func rulesFile(t *testing.T) string {
 	return file
 }
 
-// rejectsNewerFormat checks that the released version exits and reports the format as the reason.
-func rejectsNewerFormat(t *testing.T, back *child) {
+// requireLevel checks that a node has recorded a feature level, so that a release without that level rejects its data directory.
+func (c *trio) requireLevel(t *testing.T, i, level int) {
 	t.Helper()
-	if err := back.awaitExit(t); err == nil || !strings.Contains(string(back.wrote()), "newer version") {
-		t.Errorf("the released version with a directory of a higher feature level: %v\n%s", err, back.wrote())
-	}
-}
-
-// TestReleasedRollbackWithRules checks that a standalone server can be rolled back until a retention
-// rule takes effect, which a rule that deletes data does only after a confirmation.
-//
-//tier:released
-func TestReleasedRollbackWithRules(t *testing.T) {
-	t.Parallel()
-	needRelease(t, *beforeZones)
-	dir, file, l := t.TempDir(), rulesFile(t), newLedger()
-	s := serve(t, dir)
-	old := time.Now().AddDate(-2, 0, 0).UnixMilli()
-	body, done := l.request(99, 10, old)
-	if status, text, err := post(t.Context(), http.DefaultClient, s.base, v1, body); err != nil || status != http.StatusNoContent {
-		t.Fatalf("%v %d %s", err, status, text)
-	}
-	done()
-	s.terminate(t)
-	s = serve(t, dir, "--config", file)
-	if n := metric(t, s, "strandline_retention_withheld_samples"); n != "10" {
-		t.Errorf("%s samples are withheld, want 10", n)
-	}
-	s.terminate(t)
-
-	addr := freeAddr(t)
-	s = &strandline{child: start(t, *beforeZones, "serve", "--data", dir, "--listen", addr, "--retention=0", "--self-scrape-interval=0"), base: "http://" + addr}
-	awaitReady(t, s.child, s.base+"/-/ready")
-	l.check(t, s.base, old, old+1)
-	s.terminate(t)
-
-	dir = t.TempDir()
-	serve(t, dir, "--config", file).terminate(t)
-	rejectsNewerFormat(t, start(t, *beforeZones, "serve", "--data", dir, "--listen", addr))
+	name := fmt.Sprint("n", i+1)
+	require.GreaterOrEqual(t, formatVersionOf(t, filepath.Join(c.dir, name))-1, level, "the feature level of %s", name)
 }
 
 // TestReleasedClusterWithRules checks that retention rules wait for a node below their feature level,
@@ -249,10 +211,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	}
 	c.sameHashes(t)
 	c.nodes[2].terminate(t)
-	c.programs[2] = *beforeZones
-	c.more = nil // that release has no retention rules
-	c.launch(t, 2)
-	rejectsNewerFormat(t, c.nodes[2].child)
+	c.requireLevel(t, 2, engine.LevelRules)
 }
 
 // TestReleasedClusterWithLongerRetention lowers the cutoff while one replica runs the released version. That
@@ -314,53 +273,5 @@ func awaitMaintenance(t *testing.T, what string, done func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
-	}
-}
-
-// TestReleasedDashboards checks that an earlier release preserves
-// the dashboards that it cannot read and their history, and serves the others.
-//
-//tier:released
-func TestReleasedDashboards(t *testing.T) {
-	t.Parallel()
-	needRelease(t, *beforeZones)
-	c := &trio{dir: t.TempDir()}
-	c.place(t)
-	c.form(t)
-	save := func(node int, id, title, option string) {
-		t.Helper()
-		file := filepath.Join(t.TempDir(), id+".yaml")
-		require.NoError(t, os.WriteFile(file, []byte("title: "+title+"\nrows: [{panels: [{type: graph, "+option+", queries: [{expr: up}]}]}]\n"), 0o600))
-		await(t, "saving "+title, func() error {
-			if out, err := run(t, "dashboard", "import", file, "--replace", "--server", c.nodes[node].base); err != nil {
-				return fmt.Errorf("%w: %s", err, out)
-			}
-			return nil
-		})
-	}
-	awaitResponse := func(node int, path, want string) {
-		t.Helper()
-		await(t, want+" in "+path, func() error {
-			text, err := get(t.Context(), c.nodes[node].base+"/api/v1/"+path)
-			if err == nil && !strings.Contains(text, want) {
-				err = errors.New(text)
-			}
-			return err
-		})
-	}
-	save(0, "recent", "First", "scale: log")
-	save(0, "recent", "Second", "scale: log")
-	save(0, "plain", "Plain", "min: 0")
-
-	c.replaceAll(t, *beforeZones)
-	awaitResponse(0, "dashboards", `unknown key \"scale\"`)
-	save(0, "plain", "Edited", "min: 0")
-
-	c.replaceAll(t, program)
-	for node := range c.nodes {
-		awaitResponse(node, "dashboards/recent", `"scale":"log"`)
-		awaitResponse(node, "dashboards/recent", "Second")
-		awaitResponse(node, "dashboard_versions?dashboard=recent", "First")
-		awaitResponse(node, "dashboards/plain", "Edited")
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -196,23 +195,6 @@ func awaitReady(t *testing.T, c *child, url string) {
 			return fmt.Errorf("%s", res.Status)
 		}
 		return nil
-	})
-}
-
-// awaitReadiness waits until /-/ready responds with a status, and with a body that contains a text.
-func awaitReadiness(t *testing.T, s *strandline, status int, text string) {
-	t.Helper()
-	await(t, "/-/ready", func() error {
-		res, err := http.Get(s.base + "/-/ready")
-		if err != nil {
-			return err
-		}
-		defer res.Body.Close()
-		body, err := io.ReadAll(res.Body)
-		if err == nil && (res.StatusCode != status || !bytes.Contains(body, []byte(text))) {
-			return fmt.Errorf("got %s: %s; want %d and %q", res.Status, body, status, text)
-		}
-		return err
 	})
 }
 

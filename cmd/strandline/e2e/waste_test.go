@@ -195,8 +195,8 @@ func TestReleasedRejectsDrops(t *testing.T) {
 		return nil
 	})
 	awaitDropped(t, true, "junk", c.nodes[:]...)
-	restart(2, *beforeRules)
-	rejectsNewerFormat(t, c.nodes[2].child)
+	c.nodes[2].terminate(t)
+	c.requireLevel(t, 2, engine.LevelDrops)
 }
 
 // TestPageDropsUnusedMetric finds the most expensive unused metric, drops it and undoes that, in six actions.
