@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	prommodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
@@ -33,7 +34,7 @@ func parseGrouping(args *fasthttp.Args) (grouping, error) {
 			if name == "" || slices.Contains(by, name) {
 				continue
 			}
-			if !utf8.ValidString(name) || name == labels.MetricName {
+			if !utf8.ValidString(name) || name == prommodel.MetricNameLabel {
 				return nil, api.BadParam("by", fmt.Errorf("cannot group by %.64q; specify label names such as country,shop", name))
 			}
 			if len(by) == maxGroupingLabels {

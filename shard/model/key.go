@@ -10,6 +10,7 @@ import (
 	"unsafe"
 
 	"github.com/cespare/xxhash/v2"
+	prommodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 )
 
@@ -305,7 +306,7 @@ func KeyValue(key []byte, name string) []byte {
 // HasCounterName reports whether the metric name of a canonical key has the suffix of a counter, or of a counter in a
 // classic histogram or summary.
 func HasCounterName(key []byte) bool {
-	name := KeyValue(key, labels.MetricName)
+	name := KeyValue(key, prommodel.MetricNameLabel)
 	switch string(name[max(0, bytes.LastIndexByte(name, '_')):]) {
 	case "_total", "_count", "_sum", "_bucket":
 		return true
