@@ -8,12 +8,14 @@ import (
 	"time"
 
 	prommodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
 // This file detects that the input of an SLO has vanished. The SLO then has no current error ratio, like one without events.
-// The difference is that an idle counter still has samples.
+// An idle counter usually still has samples. But a quiet service may be scaled to zero, or restart without the counters that it
+// creates at their first event. The input is therefore missing only if it ends while there are events, or a native histogram replaces it.
 
 const (
 	// missingAfter is the time without samples after which the input is missing. It is the shortest window of the alerts.
@@ -33,6 +35,7 @@ const (
 // input is a selector of an SLO.
 type input struct {
 	selector string
+	native   string        // selects the native histogram that would replace it; empty unless it can be part of a classic one
 	offset   time.Duration // including that of the subqueries around it
 }
 
@@ -56,6 +59,28 @@ func (in input) steady() string {
 	return fmt.Sprintf(format, in.over(steadyWindow), minSteadySamples)
 }
 
+// nativeSelector returns the value of input.native.
+func nativeSelector(s *parser.VectorSelector) string {
+	name, isClassic := strings.CutSuffix(s.Name, "_bucket")
+	if !isClassic {
+		name, isClassic = strings.CutSuffix(s.Name, "_count")
+	}
+	if !isClassic || name == "" {
+		return ""
+	}
+
+	matchers := slices.DeleteFunc(slices.Clone(s.LabelMatchers), func(m *labels.Matcher) bool {
+		return m.Name == prommodel.MetricNameLabel || m.Name == prommodel.BucketLabel
+	})
+	return (&parser.VectorSelector{Name: name, LabelMatchers: matchers}).String()
+}
+
+// replaced returns an expression that has a result if the native form of the input has current samples.
+func (in input) replaced() string {
+	native := input{selector: in.native, offset: in.offset}
+	return "group(histogram_count(last_over_time(" + native.over(missingAfter) + ")))"
+}
+
 // anyOf returns an expression that has a result if the condition has one for any input.
 func anyOf(inputs []input, condition func(input) string) string {
 	var alternatives []string
@@ -74,7 +99,8 @@ func inputsOf(expr parser.Expr) (all, subtracted []input) {
 			return nil
 		}
 
-		in := input{selector: (&parser.VectorSelector{Name: s.Name, LabelMatchers: s.LabelMatchers}).String(), offset: s.OriginalOffset}
+		plain := &parser.VectorSelector{Name: s.Name, LabelMatchers: s.LabelMatchers}
+		in := input{selector: plain.String(), native: nativeSelector(s), offset: s.OriginalOffset}
 		isRelative := s.Timestamp == nil && s.OriginalOffsetExpr == nil
 		isSubtracted := false
 		for _, parent := range slices.Backward(path) {
@@ -108,6 +134,8 @@ type requiredInputs struct {
 	good []input
 	// unrated has a result if there are events, but no error ratio. With a fallback, missing good events count as errors instead.
 	unrated string
+	// quiet has a result if a recent period had no events. It is empty if the events are unknown.
+	quiet string
 }
 
 func (o *Objective) requiredInputs(p parser.Parser) (required requiredInputs, _ error) {
@@ -133,6 +161,7 @@ func (o *Objective) requiredInputs(p parser.Parser) (required requiredInputs, _ 
 
 	required.good = slices.DeleteFunc(subtracted, func(in input) bool { return slices.Contains(required.events, in) })
 	required.unrated = "group((" + eventsText + ") > 0) unless on () (" + ratioText + ")"
+	required.quiet = fmt.Sprintf("min_over_time(sum(%s)[%s:%s]) == 0", eventsText, windowName(steadyWindow), windowName(missingAfter))
 	return required, nil
 }
 
@@ -148,8 +177,19 @@ func (o *Objective) missingInputRules(p parser.Parser) ([]rulefmt.Rule, error) {
 
 	// steady ends together with the input, so its last result states whether more samples were expected.
 	present := anyOf(required.events, input.present)
-	steady := "(" + anyOf(required.events, input.steady) + " or vector(0)) and on () " + present
-	missing := "last_over_time(" + o.selector(recordSteady) + "[" + windowName(o.Window) + "]) unless on () " + present
+	steady := anyOf(required.events, input.steady)
+	if required.quiet != "" {
+		steady += " unless on () " + required.quiet
+	}
+	steady = "(" + steady + " or vector(0)) and on () " + present
+
+	expected := "last_over_time(" + o.selector(recordSteady) + "[" + windowName(o.Window) + "])"
+	classic := slices.DeleteFunc(slices.Clone(required.events), func(in input) bool { return in.native == "" })
+	if len(classic) > 0 {
+		expected = "(" + expected + " or " + anyOf(classic, input.replaced) + ")"
+	}
+
+	missing := expected + " unless on () " + present
 	if len(required.good) > 0 {
 		missing = "(" + missing + ") or (" + required.unrated + " unless on () " + anyOf(required.good, input.present) + ")"
 	}

@@ -103,18 +103,28 @@ func TestMissingInput(t *testing.T) {
 		missing string // the selector, from five minutes after its end
 	}{
 		"all events end":           {counters, []stream{ends("total")}, "total"},
-		"an idle counter ends":     {counters, []stream{with(ends("total"), func(s *stream) { s.perMinute = 0 })}, "total"},
 		"a slow scrape ends":       {counters, []stream{with(ends("total"), func(s *stream) { s.every = 2 })}, "total"},
 		"a native histogram ends":  {native, []stream{with(ends("total"), func(s *stream) { s.isNative = true })}, "total"},
 		"the denominator ends":     {slo.Objective{ErrorRatio: errors + " / " + total}, []stream{ends("total")}, "total"},
 		"a gauge ends":             {slo.Objective{ErrorRatio: "avg(avg_over_time(failing[$window])) * 0"}, []stream{ends("failing")}, "failing"},
 		"only the good events end": {slo.Objective{Good: good, Total: total}, []stream{ends("good"), continues("total")}, "good"},
+		"a quiet histogram becomes native": {slo.Objective{Good: `h_bucket{le="1"}`, Total: `h_count{job="a"}`}, []stream{
+			{labels: series("h_bucket", "job", "a", "le", "1"), from: -40, to: -20},
+			{labels: series("h_count", "job", "a"), from: -40, to: -20},
+			{labels: series("h", "job", "a"), from: -19, isNative: true},
+		}, `h_count{job="a"}`},
 
-		"a counter stands still":    {Objective: counters, streams: []stream{with(continues("total"), func(s *stream) { s.perMinute = 0 })}},
-		"errors have never existed": {Objective: slo.Objective{ErrorRatio: errors + " / " + total}, streams: []stream{continues("total")}},
-		"errors end":                {Objective: slo.Objective{Good: total + " - " + errors, Total: total}, streams: []stream{ends("errors"), continues("total")}},
-		"good events become errors": {Objective: slo.Objective{Good: "good", Total: "total"}, streams: []stream{ends("good"), continues("total")}},
-		"deltas pause":              {Objective: counters, streams: []stream{with(ends("total"), func(s *stream) { s.isDelta = true })}},
+		"a quiet histogram ends, and another job has a native one": {Objective: slo.Objective{Good: `h_count{job="a"}`, Total: `h_count{job="a"}`}, streams: []stream{
+			{labels: series("h_count", "job", "a"), from: -40, to: -20},
+			{labels: series("h", "job", "b"), from: -40, isNative: true},
+		}},
+		"a quiet service is scaled to zero": {Objective: counters, streams: []stream{with(ends("total"), func(s *stream) { s.perMinute = 0 })}},
+		"deltas of 0 pause":                 {Objective: counters, streams: []stream{{labels: series("total"), from: -40, to: -20, isDelta: true}}},
+		"a counter stands still":            {Objective: counters, streams: []stream{with(continues("total"), func(s *stream) { s.perMinute = 0 })}},
+		"errors have never existed":         {Objective: slo.Objective{ErrorRatio: errors + " / " + total}, streams: []stream{continues("total")}},
+		"errors end":                        {Objective: slo.Objective{Good: total + " - " + errors, Total: total}, streams: []stream{ends("errors"), continues("total")}},
+		"good events become errors":         {Objective: slo.Objective{Good: "good", Total: "total"}, streams: []stream{ends("good"), continues("total")}},
+		"deltas pause":                      {Objective: counters, streams: []stream{with(ends("total"), func(s *stream) { s.isDelta = true })}},
 		"delta histograms pause": {Objective: native, streams: []stream{with(ends("total"), func(s *stream) {
 			s.isDelta = true
 			s.isNative = true
