@@ -23,6 +23,7 @@ type client struct {
 	address    uint64 // see addressOf; localAddress without HTTP
 
 	team, credential string
+	connection       uint64 // a hash of its connection and its address
 	// isContinuous means that it is expected to keep writing. Imports, pushes, queues and scrapes are not.
 	isContinuous bool
 }
@@ -30,7 +31,7 @@ type client struct {
 // SenderObserver learns which senders are writing.
 type SenderObserver interface {
 	// Observe is called concurrently with each batch that a continuous sender has stored. It must not block, or retain the batch.
-	Observe(team, credential string, within *scope.Scope, b *model.Batch, rejected []model.Rejection)
+	Observe(team, credential string, within *scope.Scope, connection uint64, b *model.Batch, rejected []model.Rejection)
 }
 
 // importMode specifies how the old series of a write are limited.
@@ -45,13 +46,15 @@ const (
 // clientOfRequest returns the sender of an HTTP request.
 func clientOfRequest(rc *fasthttp.RequestCtx) client {
 	id := auth.Of(rc)
+	address := addressOf(rc)
 	return client{
 		scope:      scope.Of(rc),
 		owner:      metaowner.Of(rc).Owner(),
 		quota:      quota.SeriesQuotaOf(rc),
 		importMode: importModeOf(rc),
 		isOperator: id.Role == auth.Admin && id.Scope == nil,
-		address:    addressOf(rc),
+		address:    address,
+		connection: address + rc.ConnID(),
 
 		team:         id.Team,
 		credential:   id.Name,

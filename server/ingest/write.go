@@ -102,7 +102,7 @@ func (r *Request) runStages(w *stagedBatch) (res model.AppendResult, err error) 
 	}
 	r.inspectIrregular(ctx, w.Batch, res.Irregular)
 	if c := &r.client; h.o.SenderObserver != nil && c.isContinuous && r.push == nil {
-		h.o.SenderObserver.Observe(c.team, c.credential, c.scope, w.Batch, res.Rejected)
+		h.o.SenderObserver.Observe(c.team, c.credential, c.scope, c.connection, w.Batch, res.Rejected)
 	}
 
 	// 10. Metrics, the log and the response headers.

@@ -58,16 +58,21 @@ type account struct {
 	client  client
 	targets map[uint64]*target // by the hash of the key, so each replica of an HA pair has its own
 	senders map[string]*sender // by their labels
+	// latest has the last sender on each connection. A sender is only under the one that it has used last.
+	latest map[uint64]*sender
 }
 
 type sender struct {
 	labels labels.Labels
 	since  time.Time // the first arrival of any target
+
+	connection uint64 // of its last request
 }
 
 type target struct {
 	id     uint64 // the hash of its labels without the replica label
 	job    unique.Handle[string]
+	isPod  bool
 	sender *sender
 
 	// These are arrivals of samples that are not stale markers. firstCurrent ignores a backlog.
@@ -84,7 +89,7 @@ func newObserver(replicaLabel string) *observer {
 }
 
 // observe records the reports of a batch. All of them are from one sender.
-func (o *observer) observe(from client, b *model.Batch, reports []report, now time.Time) {
+func (o *observer) observe(from client, connection uint64, b *model.Batch, reports []report, now time.Time) {
 	// A write never waits. The next scrape repeats the same facts.
 	if !o.mu.TryLock() {
 		return
@@ -93,19 +98,34 @@ func (o *observer) observe(from client, b *model.Batch, reports []report, now ti
 
 	a := o.mu.accounts[from]
 	if a == nil {
-		a = &account{client: from, targets: map[uint64]*target{}, senders: map[string]*sender{}}
+		a = &account{client: from, targets: map[uint64]*target{}, senders: map[string]*sender{}, latest: map[uint64]*sender{}}
 		o.mu.accounts[from] = a
 	}
 
-	s := o.senderLocked(a, withoutTargetLabels(a.sharedLabels(reports, o.replicaLabel), b), now)
+	name := withoutTargetLabels(a.sharedLabels(reports, o.replicaLabel), b)
+	if previous := a.latest[connection]; previous != nil {
+		name = withoutDifferingTargetLabels(name, previous.labels)
+	}
+	s := o.senderLocked(a, name, now)
 	if s == nil {
 		o.mu.omitted += len(reports)
 		return
 	}
+
+	a.forgetConnection(s)
+	s.connection = connection
+	a.latest[connection] = s
+
 	for _, r := range reports {
 		if t := o.targetLocked(a, r); t != nil {
 			t.update(s, r, now)
 		}
+	}
+}
+
+func (a *account) forgetConnection(s *sender) {
+	if a.latest[s.connection] == s {
+		delete(a.latest, s.connection)
 	}
 }
 
@@ -156,7 +176,7 @@ func (o *observer) targetLocked(a *account, r report) *target {
 	}
 
 	ls := labels.NewBuilder(r.labels()).Del(o.replicaLabel).Labels()
-	t := &target{id: ls.Hash(), job: unique.Make(ls.Get(commonmodel.JobLabel))}
+	t := &target{id: ls.Hash(), job: unique.Make(ls.Get(commonmodel.JobLabel)), isPod: hasLabel(ls, isPodLabel)}
 	a.targets[r.hash] = t
 	return t
 }
@@ -189,6 +209,7 @@ type activity struct {
 type activeTarget struct {
 	id                 uint64
 	job                string
+	isPod              bool
 	firstCurrent, last time.Time
 }
 
@@ -234,6 +255,7 @@ func (o *observer) sweepLocked(a *account, now time.Time) map[*sender]*activity 
 
 	for key, s := range a.senders {
 		if active[s] == nil {
+			a.forgetConnection(s)
 			delete(a.senders, key)
 			o.mu.senders.release(a.client.owner())
 		}
@@ -242,16 +264,8 @@ func (o *observer) sweepLocked(a *account, now time.Time) map[*sender]*activity 
 }
 
 func (a *activity) add(t *target) {
-	a.targets = append(a.targets, activeTarget{id: t.id, job: t.job.Value(), firstCurrent: t.firstCurrent, last: t.last})
+	a.targets = append(a.targets, activeTarget{id: t.id, job: t.job.Value(), isPod: t.isPod, firstCurrent: t.firstCurrent, last: t.last})
 	a.last = later(a.last, t.last)
-}
-
-// isPod reports whether the sender is the agent of a pod, which ends with that pod. One with many targets merely has the
-// name of its own pod as an external label.
-func (a *activity) isPod() bool {
-	const maxPodTargets = 10
-	podLabels := []string{"pod", "pod_name", "kubernetes_pod_name", "k8s_pod_name", "k8s.pod.name"}
-	return len(a.targets) <= maxPodTargets && slices.ContainsFunc(podLabels, a.labels.Has)
 }
 
 func later(a, b time.Time) time.Time {

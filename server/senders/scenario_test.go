@@ -153,6 +153,7 @@ type world struct {
 
 	agents   map[string]*agent
 	requests int
+	started  uint64 // agents
 	reported string
 	changes  []change
 }
@@ -164,6 +165,7 @@ type agent struct {
 	interval, lag time.Duration
 	next          time.Time // the first scrape that it has not sent
 	perRequest    int       // targets
+	connection    uint64
 	isCut         bool
 	isUnobserved  bool
 }
@@ -261,8 +263,8 @@ func (w *world) do(words []string) {
 }
 
 // start accepts external labels as NAME:VALUE, and these options as NAME=VALUE: jobs, targets (per job), host (the prefix of their
-// instances), own (a label with another value for each), batch (targets per request), interval, lag, credential, team, scope, and
-// unobserved (it uses the import route, or a node of an earlier release).
+// instances), own (a label with another value for each), batch (targets per request), interval, lag, credential, team, scope, proxy (it
+// shares one connection with others), and unobserved (it uses the import route, or a node of an earlier release).
 func (w *world) start(name string, words ...string) {
 	options := map[string]string{"jobs": "node", "targets": "2", "host": "h", "batch": "100", "interval": "15s", "lag": "0s"}
 	external := labels.NewBuilder(labels.FromStrings("__name__", upMetric))
@@ -280,6 +282,11 @@ func (w *world) start(name string, words ...string) {
 	a.lag = w.duration(options["lag"])
 	a.next = w.clock.Now().Add(-a.lag)
 	a.perRequest = w.number(options["batch"])
+
+	w.started++
+	if options["proxy"] == "" {
+		a.connection = w.started
+	}
 
 	var err error
 	a.scope, err = scope.FromString(options["scope"])
@@ -339,7 +346,7 @@ func (w *world) send(a *agent, at time.Time, v float64) {
 
 		w.requests++
 		if !a.isUnobserved {
-			w.nodes[w.requests%len(w.nodes)].Observe(a.client.Team, a.client.Credential, a.scope, b, nil)
+			w.nodes[w.requests%len(w.nodes)].Observe(a.client.Team, a.client.Credential, a.scope, a.connection, b, nil)
 		}
 	}
 }

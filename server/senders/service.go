@@ -58,8 +58,9 @@ func New(replicaLabel string, c clock.Clock, log *slog.Logger) *Service {
 // Open must be called once, before any method other than Observe, SenderOf and Routes.
 func (s *Service) Open(storage Storage) { s.storage = storage }
 
-// Observe records a batch that a client has just stored, except for the rejected series. It never blocks.
-func (s *Service) Observe(team, credential string, within *scope.Scope, b *model.Batch, rejected []model.Rejection) {
+// Observe records a batch that a client has just stored, except for the rejected series. connection identifies the
+// connection of its request. It never blocks.
+func (s *Service) Observe(team, credential string, within *scope.Scope, connection uint64, b *model.Batch, rejected []model.Rejection) {
 	var buffer [16]report
 	reports := appendReports(buffer[:0], b, rejected)
 	if len(reports) == 0 {
@@ -67,7 +68,7 @@ func (s *Service) Observe(team, credential string, within *scope.Scope, b *model
 	}
 
 	from := client{Team: team, Credential: strings.ToValidUTF8(credential, "?"), Scope: within.String()}
-	s.observer.observe(from, b, reports, s.clock.Now())
+	s.observer.observe(from, connection, b, reports, s.clock.Now())
 }
 
 // watch is the state of Run between two reviews.

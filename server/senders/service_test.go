@@ -109,7 +109,7 @@ func TestOtherSeriesOfABatchShortenTheName(t *testing.T) {
 	b.Add(labels.FromStrings("__name__", "up", "Zone", "z", "cluster", "eu", "job", "j", "pod", "p"), w.began, 1)
 	b.Add(labels.FromStrings("__name__", "upstream_errors", "Zone", "z", "cluster", "its own"), w.began, 1)
 	b.Add(labels.FromStrings("__name__", "up", "Zone", "rejected", "cluster", "us"), w.began, 1)
-	w.nodes[0].Observe("", "", nil, b, []model.Rejection{{Series: 2}})
+	w.nodes[0].Observe("", "", nil, 1, b, []model.Rejection{{Series: 2}})
 
 	activities, _ := w.nodes[0].observer.snapshot(w.began)
 	require.Len(t, activities, 1)
@@ -148,7 +148,7 @@ func TestHealthySenderWritesItsRecordOnce(t *testing.T) {
 func TestKnownTargetsAllocateNothing(t *testing.T) {
 	w := newWorld(t, 1)
 	b := typicalBatch(w.began)
-	require.Zero(t, testing.AllocsPerRun(10, func() { w.nodes[0].Observe("team", "agent", nil, b, nil) }))
+	require.Zero(t, testing.AllocsPerRun(10, func() { w.nodes[0].Observe("team", "agent", nil, 1, b, nil) }))
 }
 
 // typicalBatch returns a full request of Prometheus.
@@ -175,7 +175,7 @@ func FuzzObserve(f *testing.F) {
 		}
 
 		w := newWorld(t, 1)
-		w.nodes[0].Observe("", "", nil, &model.Batch{Series: []model.BatchSeries{{Key: key, To: 1}}, T: []int64{0}, V: []float64{1}}, nil)
+		w.nodes[0].Observe("", "", nil, 1, &model.Batch{Series: []model.BatchSeries{{Key: key, To: 1}}, T: []int64{0}, V: []float64{1}}, nil)
 		w.run(reviewInterval)
 	})
 }
