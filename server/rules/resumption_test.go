@@ -24,6 +24,7 @@ type fleet struct {
 	// gone has the targets that are no longer scraped, and failing those whose scrapes have only up. Neither gets stale markers.
 	gone, failing []string
 	backlog       model.Batch
+	lag           time.Duration // of the delivered samples; it shrinks by two seconds per second
 	receiver      func() *Manager
 }
 
@@ -40,13 +41,26 @@ func (f *fleet) run(end time.Duration, delivered bool) {
 			}
 		}
 
-		if delivered && len(f.backlog.Series) > 0 {
-			_, err := f.receiver().o.Arrivals.Observing(f.p.data).Append(f.p.t.Context(), &f.backlog)
-			require.NoError(f.p.t, err)
-			f.backlog = model.Batch{}
+		if delivered {
+			f.deliver()
 		}
 		f.p.until(at + time.Second)
 	}
+}
+
+func (f *fleet) deliver() {
+	f.lag = max(0, f.lag-2*time.Second)
+	newest := time.Now().Add(-f.lag).UnixMilli()
+
+	due := f.backlog
+	due.Series = slices.DeleteFunc(slices.Clone(due.Series), func(s model.BatchSeries) bool { return due.T[s.From] > newest })
+	if len(due.Series) == 0 {
+		return
+	}
+
+	_, err := f.receiver().o.Arrivals.Observing(f.p.data).Append(f.p.t.Context(), &due)
+	require.NoError(f.p.t, err)
+	f.backlog.Series = f.backlog.Series[len(due.Series):]
 }
 
 func (f *fleet) scrape(instance string) {
@@ -205,6 +219,41 @@ func TestSlowDiscoveryExtendsTheWaitForInput(t *testing.T) {
 		f.run(end+100*time.Second, false)
 		p.starting.Store(false)
 		f.requireHealthy(end + 100*time.Second)
+	})
+}
+
+func TestSlowBacklogExtendsTheWaitForInput(t *testing.T) {
+	const outage = 8 * time.Minute
+	for _, interval := range []time.Duration{15 * time.Second, time.Minute} {
+		withRepair(t, time.Hour, func(p *process) {
+			f := newFleet(p, interval)
+			f.isSent = true
+			file, metrics := healthyRules(interval)
+			end := f.stop(file, "stop", outage, func() {})
+
+			// The results are checked before a repair can replace them.
+			f.lag = outage
+			for at := end; at < end+7*time.Minute; at += 5 * time.Second {
+				f.run(at, true)
+				for _, metric := range metrics {
+					require.Equal(p.t, []string{"2"}, p.runsAfter(metric, stopStart-time.Minute), "%s after %v", metric, at-end)
+				}
+			}
+			require.Less(p.t, p.firstAfter("rated", "2", end+5*time.Minute), interval+time.Second)
+		})
+	}
+}
+
+func TestSenderThatDiesDuringItsBacklogIsNotAwaited(t *testing.T) {
+	withRepair(t, time.Hour, func(p *process) {
+		f := newFleet(p, 15*time.Second)
+		f.isSent = true
+		end := f.stop(`groups: [{name: g, rules: [{record: total, expr: 'sum(rate(probe[1m])) + 1 or vector(0)'}]}]`, "stop", 8*time.Minute, func() {})
+
+		f.lag = 8 * time.Minute
+		f.run(end+time.Minute, true)
+		f.run(end+110*time.Second, false)
+		require.Less(p.t, p.firstAfter("total", "0", end), 110*time.Second)
 	})
 }
 

@@ -157,8 +157,9 @@ func (s *resumptionScan) progressOf(d *inputs.Dependency, series labels.Labels, 
 	}
 
 	hasNewSample := t.Last.After(s.gap.End)
-	isAwaited := d.At.Before(s.limitOf(d, t))
-	if isAwaited && (!hasNewSample || d.Recorded) { // A rule pauses again when a backlog makes its group wait.
+	isCatchingUp := !d.Recorded && s.table.IsCatchingUp(series)
+	isAwaited := isCatchingUp || d.At.Before(s.limitOf(d, t))
+	if isAwaited && (!hasNewSample || isCatchingUp || d.Recorded) { // A rule pauses again when a backlog makes its group wait.
 		s.mayWaitLater = true
 	}
 

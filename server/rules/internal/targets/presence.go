@@ -1,6 +1,7 @@
 package targets
 
 import (
+	"slices"
 	"sort"
 	"time"
 
@@ -99,4 +100,12 @@ func (t *Table) ResumedWithin(series labels.Labels, from, to time.Time) bool {
 		}
 	}
 	return false
+}
+
+// IsCatchingUp reports whether the backlog of a target of a series is still arriving.
+func (t *Table) IsCatchingUp(series labels.Labels) bool {
+	return slices.ContainsFunc(t.targetsOf(series), func(target *Target) bool {
+		isBehind := t.readAt.Sub(target.pause.seenAt) < settleTime
+		return isBehind && t.readAt.Sub(target.advancedAt) < target.timeline.Interval+minSlack
+	})
 }

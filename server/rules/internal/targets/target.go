@@ -27,6 +27,8 @@ type Target struct {
 	grace    time.Duration
 	lag      lag
 	pause    pause // the latest
+	// advancedAt is the last read that has found a newer sample than the one before.
+	advancedAt time.Time
 }
 
 // pause is a time in which the samples of a target were much later than usual.
@@ -56,6 +58,11 @@ func (t *Target) begin() {
 func (t *Target) continueFrom(previous *Target, from time.Time) {
 	t.lag = previous.lag
 	t.pause = previous.pause
+	t.advancedAt = previous.advancedAt
+	if t.timeline.Last.After(previous.timeline.Last) {
+		t.advancedAt = t.readAt
+	}
+
 	if !t.timeline.measured {
 		t.timeline.Interval = previous.timeline.Interval
 		t.timeline.measured = previous.timeline.measured
