@@ -127,7 +127,7 @@ func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
 	if o.Audit == nil {
 		o.Audit = slog.New(slog.DiscardHandler)
 	}
-	return &Catalog{o: o, m: m, evaluation: m.options()}
+	return &Catalog{o: o, m: m, evaluation: m.o}
 }
 
 // SetDefaults sets how documents are parsed from the next call of SetConfigured on.

@@ -8,8 +8,6 @@ import (
 
 // Errors of this package.
 var (
-	// ErrBadOptions: an option can't be used.
-	ErrBadOptions = errors.New("invalid rules options")
 	// ErrBadRules: a rule file can't be used; the message names file and line.
 	ErrBadRules = rulefile.ErrInvalid
 	// ErrDuplicate: a recording rule's result has two series that its labels make one.

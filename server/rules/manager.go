@@ -61,9 +61,7 @@ func New(o *Options) (*Manager, error) {
 		opts = *o
 	}
 	opts.EnsureDefaults()
-	if err := opts.Validate(); err != nil {
-		return nil, err
-	}
+
 	m := &Manager{o: &opts, changed: make(chan struct{}, 1), inputsChanged: make(chan chan struct{}, 1), first: true}
 	m.slots = newRuleSlots()
 	var err error
@@ -122,9 +120,6 @@ func (m *Manager) listedSpecs() []*GroupSpec {
 
 // setTeamMetrics sets the names of the metrics that the rules and SLOs of teams record.
 func (m *Manager) setTeamMetrics(names map[string]bool) { m.teamMetrics.Set(names) }
-
-// options returns the options with their defaults. The caller must not modify them.
-func (m *Manager) options() *Options { return m.o }
 
 // rearrange makes control call arrange, and updates the tracked inputs.
 func (m *Manager) rearrange() {

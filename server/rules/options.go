@@ -3,8 +3,6 @@ package rules
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"net/url"
 	"time"
@@ -177,21 +175,6 @@ func (o *Options) EnsureDefaults() {
 	}
 	o.ResendDelay = cmp.Or(o.ResendDelay, time.Minute)
 	o.OutageTolerance = cmp.Or(o.OutageTolerance, time.Hour)
-}
-
-// Validate reports every fault at once, each wrapping ErrBadOptions.
-func (o *Options) Validate() error {
-	var errs []error
-	check := func(ok bool, what string) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: %s", ErrBadOptions, what))
-		}
-	}
-	check(o.Query != nil, "Query is missing")
-	check(o.Queryable != nil, "Queryable is missing")
-	check(o.Appender != nil, "Appender is missing")
-	check(o.ResendDelay > 0 && o.OutageTolerance > 0, "durations must be positive")
-	return errors.Join(errs...)
 }
 
 // leads reports whether this node may evaluate groups and send their alerts.

@@ -248,9 +248,6 @@ func newOurs(t *testing.T) *ours {
 	o.o = &Options{Query: EngineQuery(o.engine, "rules"), Queryable: o.engine.Queryable(), Appender: o.store, Notifier: o, Clock: o.clock, Store: hooktest.NewStore(),
 		ExternalURL: &url.URL{Scheme: "http", Host: "here"}}
 	o.o.EnsureDefaults()
-	if err := o.o.Validate(); err != nil {
-		t.Fatal(err)
-	}
 	o.app = (&querytest.Storage{W: o.store}).AppenderV2(context.Background())
 	return o
 }
