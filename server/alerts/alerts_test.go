@@ -648,7 +648,14 @@ func TestOutageDoesNotResolveSubscription(t *testing.T) {
 			}
 			return nil
 		})
-		n := w.open(true, func(o *Options) { o.Outages = outages })
+		m, err := rules.New(&rules.Options{Query: rules.EngineQuery(w.engine, "rules"), Queryable: w.engine.Queryable(), Appender: noSeries{}, Outages: outages})
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		defer m.Close()
+
+		n := w.open(true, func(o *Options) { o.Manager = m })
+		defer n.Close()
 		w.subscribe(n, subscribe)
 		w.values = map[string]float64{"x": 11}
 		w.until(time.Minute)

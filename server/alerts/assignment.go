@@ -166,7 +166,7 @@ func (s *Service) deleteOrphans(ctx context.Context) {
 
 // newManager returns a rule manager for only subscriptions, which neither write series nor restore their state from them.
 func newManager(o *Options) (*rules.Manager, error) {
-	return rules.New(&rules.Options{Query: o.Query, Queryable: noSeries{}, Appender: noSeries{}, Sync: o.Sync, Outages: o.Outages,
+	return rules.New(&rules.Options{Query: o.Query, Queryable: noSeries{}, Appender: noSeries{}, Sync: o.Sync,
 		ExternalLabels: o.ExternalLabels, Budget: o.Budget, Quotas: o.Quotas, Clock: o.Clock, Logger: o.Logger})
 }
 

@@ -55,7 +55,7 @@ type Options struct {
 	//
 	// Deprecated: Use Assignment.
 	Leadership rules.Leadership
-	Outages    *rules.Outages // if set, keeps alerts active while samples may be missing
+
 	// ExternalLabels are told with each alert that does not have them itself. Nil: none.
 	ExternalLabels func() labels.Labels
 	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it and AuthorScope are nil, the
