@@ -385,7 +385,7 @@ func TestFrozenDownsamplingRule(t *testing.T) {
 	t.Parallel()
 	f := readFrozenSet(t, "0.4.0").extract(t, "standalone")
 	s := f.serve(t, "data", freeAddr(t), "--flush-interval=1s") // Only flushed samples make a downsampling due.
-	from := frozenWindowStart(f.set.Made, 2).Add(frozenDay) // That window has no other samples.
+	from := frozenWindowStart(f.set.Made, 2).Add(frozenDay)     // That window has no other samples.
 	write(t, f.path("meters.jsonl"), string(meterHistory(t, from)))
 	strand(t, "import", f.path("meters.jsonl"), "--server", s.base)
 	awaitOutput(t, s.child, "feature level 9 is postponed until")
