@@ -34,13 +34,15 @@ func FuzzShortAttribute(f *testing.F) {
 		f.Add([]byte(message))
 	}
 	f.Fuzz(func(t *testing.T, message []byte) {
-		got, ok := unlimitedDecoder().shortAttribute(message)
-		if !ok {
+		if _, ok := unlimitedDecoder().shortAttribute(message); !ok {
 			return
 		}
+		fast := unlimitedDecoder()
+		fast.addAttribute(message)
+
 		d := unlimitedDecoder()
 		key, value := d.keyValue(message)
-		require.Equal(t, attribute{key, d.format(value)}, got, "attribute in %q", message)
+		require.Equal(t, []attribute{{key, d.format(value)}}, fast.attributes, "attribute in %q", message)
 		require.NoError(t, d.err, "the fast path must not accept %q", message)
 	})
 }
