@@ -17,16 +17,18 @@ import (
 
 var backfillID = regexp.MustCompile(`"id":"(\w{26})"`)
 
-// backfillRequest selects a rule between two ages.
-func backfillRequest(rule string, from, to time.Duration) string {
-	return fmt.Sprintf(`{"rule":%q,"start":%q,"end":%q}`, rule, time.Now().Add(-from).Format(time.RFC3339), time.Now().Add(-to).Format(time.RFC3339))
+// backfillRequest selects a rule between two ages. The requests of a test share the time now. Otherwise, their ranges would
+// differ by the time between them, and an evaluation could fall into only one of them.
+func backfillRequest(rule string, now time.Time, from, to time.Duration) string {
+	return fmt.Sprintf(`{"rule":%q,"start":%q,"end":%q}`, rule, now.Add(-from).Format(time.RFC3339), now.Add(-to).Format(time.RFC3339))
 }
 
 func TestBackfillAppliesDrops(t *testing.T) {
 	addr, _ := runServer(t, testConfig(t, t.TempDir()))
 	w := &teamIsolation{isolation: isolation{t: t, url: "http://" + addr}}
+	now := time.Now().Truncate(time.Minute)
 	backfill := func(from, to time.Duration) string {
-		id := backfillID.FindStringSubmatch(w.expect("", 202, "POST", "/api/v1/backfills", backfillRequest("one", from, to)))[1]
+		id := backfillID.FindStringSubmatch(w.expect("", 202, "POST", "/api/v1/backfills", backfillRequest("one", now, from, to)))[1]
 		return w.await("", "/api/v1/backfills/"+id, func(text string) bool { return !strings.Contains(text, "running") })
 	}
 	w.expect("", 202, "POST", "/config/v1/rules/ns", "{name: g, interval: 1m, rules: [{record: one, expr: vector(1), labels: {junk: x}}]}")
@@ -50,8 +52,9 @@ func TestRecomputeKeepsResultsOfFormerRetentionRule(t *testing.T) {
 		return stop
 	}
 	const old, recent = 72 * time.Hour, 2 * time.Hour
+	now := time.Now().Truncate(time.Minute)
 	backfill := func(rule string, age time.Duration, options string) string {
-		request := strings.TrimSuffix(backfillRequest(rule, age, age-2*time.Minute), "}") + options + "}"
+		request := strings.TrimSuffix(backfillRequest(rule, now, age, age-2*time.Minute), "}") + options + "}"
 		path := "/api/v1/backfills/" + backfillID.FindStringSubmatch(w.expect("", 202, "POST", "/api/v1/backfills", request))[1]
 		return w.await("", path, func(text string) bool { return !strings.Contains(text, "running") })
 	}
@@ -62,7 +65,7 @@ func TestRecomputeKeepsResultsOfFormerRetentionRule(t *testing.T) {
 	stop := start("[]")
 	w.expect("", 202, "POST", "/config/v1/rules/ns", `{name: g, interval: 1m, rules: [{record: total, expr: sum(load)}, {record: prod, expr: 'sum(load{env="prod"})'}]}`)
 	for _, age := range []time.Duration{old, recent} {
-		at := time.Now().Add(-age - time.Minute).UnixMilli()
+		at := now.Add(-age - time.Minute).UnixMilli()
 		w.expect("", 204, "POST", "/api/v1/import", fmt.Sprintf("load{env=\"dev\"} 90 %d\nload{env=\"prod\"} 10 %d\n", at, at))
 	}
 	require.Contains(t, backfill("total", old, ""), `"state":"succeeded"`)
@@ -91,7 +94,7 @@ func (w *teamIsolation) checkBackfills(name string) {
 	for i, c := range w.clients {
 		rule := name + "_" + c.token
 		w.expect(c.token, 202, "POST", "/config/v1/rules/"+name, "{name: g, interval: 1m, rules: [{record: "+rule+", expr: 'last_over_time(load[2h] offset -1h)'}]}")
-		request := backfillRequest(rule, 30*time.Minute, 29*time.Minute)
+		request := backfillRequest(rule, time.Now(), 30*time.Minute, 29*time.Minute)
 		w.expect(w.clients[(i+1)%len(w.clients)].token, 404, "POST", "/api/v1/backfills", request)
 		ids = append(ids, backfillID.FindStringSubmatch(w.expect(c.token, 202, "POST", "/api/v1/backfills", request))[1])
 	}
