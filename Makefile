@@ -240,7 +240,7 @@ TIER_TAGS = $(or $(TAGS.$(TIER)),invariants)
 TIER_TEST = TEST_TIER=$(TIER) $(LAZY_GC) go test $(addprefix -count=,$(COUNT)) -tags $(TIER_TAGS) $(TEST_FLAGS) -run '$(value RUN)'
 
 # The slowest packages are tested first, so that no core is idle at the end.
-LONGEST := cluster engine cmd/strandline/app cmd/strandline $(E2E) query query/exec server/rules shard server/internal/scraper server/live
+LONGEST := cluster engine cmd/strandline/app cmd/strandline $(E2E) query query/internal/exec server/rules shard server/internal/scraper server/live
 # These tests start servers or measure memory, so they use the default GC settings.
 DEFAULT_GC := $(E2E) cmd/strandline server/live server
 # These tests run the binary or scripts, so the test cache would miss changes.
@@ -402,7 +402,7 @@ ARCHTEST := cmd/strandline/internal/archtest
 test-arm64/$(ARCHTEST): ARM64_ARGS := -other $(CACHE)/archtest
 # Emulation is about 20 times slower. `make test-arm64 ARM64_EXPRESSIONS=4000` compares as many as test-long.
 ARM64_EXPRESSIONS := 600
-test-arm64/query/exec: ARM64_ARGS := -expressions $(ARM64_EXPRESSIONS)
+test-arm64/query/internal/exec: ARM64_ARGS := -expressions $(ARM64_EXPRESSIONS)
 
 .PHONY: test-arm64
 test-arm64: $(TESTTIER) ## run the codec, rollup, replica hash and differential tests for arm64; requires linux/amd64 and qemu-user
@@ -496,13 +496,13 @@ $(call released,$(sort $(RELEASED) $(RELEASE) $(BEFORE_JOBS) $(BEFORE_RULES))): 
 soak: setup $(TESTTIER) ## run the fault tests at full size; takes several hours
 	go test -count=1 -tags invariants -timeout 1h -v ./cmd/strandline/internal/soaktest -args -days 365
 	go test -count=1 -tags invariants -timeout 2h ./shard -run TestTierModel -args -tier-seeds 300
-	RAPID_SEED=0 RAPID_CHECKS=$$(($(SEEDS) / 10)) go test -count=1 -tags invariants -timeout 12h ./query ./shard/chunk ./shard/index
+	RAPID_SEED=0 RAPID_CHECKS=$$(($(SEEDS) / 10)) go test -count=1 -tags invariants -timeout 12h ./query ./shard/chunk ./shard/internal/index
 	go test -count=1 -tags invariants -timeout 12h -run 'TestSimulation|TestFleetSimulation' ./cluster -args -seeds $(SEEDS) \
 		-move-seeds $$(($(SEEDS) / 50)) -recovery-seeds $$(($(SEEDS) / 50))
 	go test -count=1 -tags invariants -timeout 12h -run TestCacheDifferential ./cluster -args -cache-seeds $$(($(SEEDS) / 200))
 	go test -count=1 -tags invariants -timeout 12h -run 'TestScatter|TestPlaces' ./query -args -seeds $$(($(SEEDS) / 100))
 	go test -count=1 -tags invariants -timeout 12h -run 'TestMonthsAgainstPrometheus|TestChurnAgainstPrometheus' ./query -args -seeds $$(($(SEEDS) / 200))
-	go test -count=1 -tags invariants -timeout 12h -run TestAgainstPrometheus ./query/exec -args -expressions $(SEEDS)
+	go test -count=1 -tags invariants -timeout 12h -run TestAgainstPrometheus ./query/internal/exec -args -expressions $(SEEDS)
 	go test -count=1 -tags invariants -timeout 12h -parallel 1 -v $(call packages,soak) $(call tier,soak) -args -soak -rounds $(ROUNDS)
 	go test -count=1 -tags invariants -timeout 2h -v ./$(E2E) $(call tier,rehearsal) -args -soak -rehearsal-seed $(SEED)
 	go test -count=1 -tags invariants -timeout 1h ./engine -run 'TestRestoreEveryPointInTime|TestRestore.*OfSplits|TestGarbageCollectionCrashes' -args -histories 100

@@ -14,9 +14,9 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/fingerprint"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"

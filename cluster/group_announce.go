@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
-	"github.com/strandline-db/strandline/cluster/raftlog"
 )
 
 // members returns the newest configuration that the log here has of a group, and whether it is

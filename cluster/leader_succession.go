@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 )
 
 // When the process of a leader dies, its followers know that long before a heartbeat is overdue. They then start

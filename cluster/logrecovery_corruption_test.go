@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"

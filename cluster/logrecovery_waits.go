@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
-	"github.com/strandline-db/strandline/cluster/raftlog"
 )
 
 // waitsFor publishes what startup is waiting for and how to resolve it. An empty string ends the

@@ -21,7 +21,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/wal/vfs"
 )

@@ -1,6 +1,6 @@
 package cluster
 
-import "github.com/strandline-db/strandline/cluster/raftlog"
+import "github.com/strandline-db/strandline/cluster/internal/raftlog"
 
 // tap is, in tests, between the groups of a node and what they write and apply, so that
 // what happened can be done again without Raft.

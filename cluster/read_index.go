@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 

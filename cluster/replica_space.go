@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/strandline-db/strandline/cluster/internal/health"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/wal"
 )
 

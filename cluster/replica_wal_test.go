@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal"
 )

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/clock"

@@ -21,9 +21,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
-	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"

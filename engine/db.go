@@ -14,9 +14,9 @@ import (
 	"github.com/alecthomas/units"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline-db/strandline/engine/feed"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/diskspace"
+	"github.com/strandline-db/strandline/engine/internal/feed"
 	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"

@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/admit"
+	"github.com/strandline-db/strandline/query/internal/exec"
 )
 
 // SetBatchPoints makes fragments evaluate few series at a time.

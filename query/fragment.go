@@ -5,8 +5,8 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/admit"
 	"github.com/strandline-db/strandline/query/internal/fragment"
+	"github.com/strandline-db/strandline/query/internal/partial"
 	"github.com/strandline-db/strandline/query/internal/pushdown"
-	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/query/internal/partial"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"

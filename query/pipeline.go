@@ -5,11 +5,11 @@ import (
 
 	"github.com/prometheus/prometheus/storage"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/admit"
 	"github.com/strandline-db/strandline/query/internal/allowance"
 	"github.com/strandline-db/strandline/query/internal/cache"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/execute"
 	"github.com/strandline-db/strandline/query/internal/plan"
 	"github.com/strandline-db/strandline/query/internal/promstorage"

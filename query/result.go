@@ -10,11 +10,11 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/prometheus/prometheus/util/stats"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/annotate"
 	"github.com/strandline-db/strandline/query/internal/cache"
 	"github.com/strandline-db/strandline/query/internal/deltas"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/execute"
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model/budget"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/internal/socket"
 )
 
 // lingerTime is how long a client may continue to send a body that the server has rejected.

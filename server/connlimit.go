@@ -10,7 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/time/rate"
 
-	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/internal/socket"
 )
 
 // connLimiter enforces Options.MaxConns. A connection is busy from the end of a request's headers to

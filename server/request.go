@@ -12,8 +12,8 @@ import (
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/server/socket"
 )
 
 // This file is the path of a request. Each stage is implemented in the file that its comment names. The stages do

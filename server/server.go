@@ -22,9 +22,9 @@ import (
 	"github.com/strandline-db/strandline/server/internal/firsttenant"
 	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/server/web"
 )
 

@@ -3,7 +3,7 @@ package shard
 import (
 	"strings"
 
-	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/index"
 )
 
 // counted says how many active series each of some selectors has. Apply keeps it and never looks at it.

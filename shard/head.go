@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard/chunk"
-	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/index"
 	"github.com/strandline-db/strandline/shard/internal/prefetch"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/internal/samplebuf"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/index"
 )
 
 // Retention is the state of the retention rules. It is immutable, and nil in a shard that has never

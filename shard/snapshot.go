@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/index"
 	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 )

@@ -8,7 +8,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/index"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

@@ -23,9 +23,9 @@ var arrows = map[string][]string{
 // alone names the packages that stand alone within their top folder, with all project folders that
 // they may import.
 var alone = map[string][]string{
-	"cluster/placement": {"shard/model"},
-	"cluster/raftlog":   {"engine", "shard/model", "wal"},
-	"cluster/rpc":       {"shard/model", "wal/clock", "wal/varint", "wal/vfs"},
+	"cluster/placement":        {"shard/model"},
+	"cluster/internal/raftlog": {"engine", "shard/model", "wal"},
+	"cluster/rpc":              {"shard/model", "wal/clock", "wal/varint", "wal/vfs"},
 }
 
 func goList(t *testing.T, format string, args ...string) []string {

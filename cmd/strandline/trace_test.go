@@ -10,11 +10,10 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/query/exec"
 )
 
 func TestWriteTrace(t *testing.T) {
-	tree := &query.Trace{Name: "query", Seconds: 1.25, Counts: exec.Counts{SeriesIn: 12, SeriesOut: 1, Samples: 3400, Summarized: 100, RolledUp: 3000, Bytes: 912}, Engine: "prometheus", Parts: []*query.Trace{
+	tree := &query.Trace{Name: "query", Seconds: 1.25, SeriesIn: 12, SeriesOut: 1, Samples: 3400, Summarized: 100, RolledUp: 3000, Bytes: 912, Engine: "prometheus", Parts: []*query.Trace{
 		{Name: "wait in the queue"}, {Name: "sum(\n  up\n)", Seconds: 0.5, Note: "why", Parts: []*query.Trace{{Name: "up"}}},
 	}}
 	want := "" +

@@ -1,10 +1,10 @@
 // Package live forwards to package feed.
 //
-// Deprecated: Use [github.com/strandline-db/strandline/engine/feed].
+// Deprecated: Use [github.com/strandline-db/strandline/engine/internal/feed].
 package live
 
 import (
-	"github.com/strandline-db/strandline/engine/feed"
+	"github.com/strandline-db/strandline/engine/internal/feed"
 	"github.com/strandline-db/strandline/shard"
 )
 

@@ -1,7 +1,7 @@
 package live
 
 import (
-	"github.com/strandline-db/strandline/engine/feed"
+	"github.com/strandline-db/strandline/engine/internal/feed"
 	"github.com/strandline-db/strandline/shard"
 )
 

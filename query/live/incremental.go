@@ -12,9 +12,9 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/deltas"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

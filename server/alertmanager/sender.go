@@ -23,7 +23,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/server/internal/nolinger"
-	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/wal/clock"
 )

@@ -18,7 +18,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/selector"
+	"github.com/strandline-db/strandline/server/internal/selector"
 	"github.com/strandline-db/strandline/server/webhook"
 )
 

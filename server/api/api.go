@@ -14,8 +14,8 @@ import (
 	"github.com/strandline-db/strandline/server/internal/admission"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )

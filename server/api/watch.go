@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/internal/socket"
 )
 
 // Watch calls gone once when the peer closes the connection. See [socket.Watch].

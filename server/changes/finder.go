@@ -17,8 +17,8 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/selector"
 	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/server/selector"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

@@ -13,11 +13,11 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/cache"
+	"github.com/strandline-db/strandline/server/internal/cache"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/selector"
 	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/server/selector"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"

@@ -12,10 +12,10 @@ import (
 	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 	"github.com/strandline-db/strandline/server/pushgroups"
 	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

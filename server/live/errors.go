@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/internal/selector"
 	"github.com/strandline-db/strandline/server/live/frame"
-	"github.com/strandline-db/strandline/server/selector"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

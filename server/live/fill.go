@@ -5,8 +5,8 @@ import (
 	"time"
 
 	qlive "github.com/strandline-db/strandline/query/live"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/live/frame"
-	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

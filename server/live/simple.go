@@ -7,9 +7,9 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	qlive "github.com/strandline-db/strandline/query/live"
+	"github.com/strandline-db/strandline/server/internal/selector"
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/server/promjson"
-	"github.com/strandline-db/strandline/server/selector"
 )
 
 // simpleRequest carries out a request of the older form.

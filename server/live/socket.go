@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/internal/socket"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline-db/strandline/server/cache"
+	"github.com/strandline-db/strandline/server/internal/cache"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 

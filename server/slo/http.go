@@ -15,7 +15,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/cache"
+	"github.com/strandline-db/strandline/server/internal/cache"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/index"
 )
 
 // shortList is the mean length of postings lists up to which testing every ordinal is faster than visiting every value.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/index"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

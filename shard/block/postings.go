@@ -6,7 +6,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/index"
 	"github.com/strandline-db/strandline/wal/varint"
 )
 

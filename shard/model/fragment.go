@@ -30,7 +30,7 @@ type Scatterer interface {
 type ExtendedScatterer interface {
 	Scatterer
 	// Extended reports whether all reachable nodes accept version 5 of the requests in package
-	// query/partial, up to MaxExtendedFragmentRequest bytes. It must not block.
+	// query/internal/partial, up to MaxExtendedFragmentRequest bytes. It must not block.
 	Extended() bool
 }
 

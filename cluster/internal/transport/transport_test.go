@@ -11,8 +11,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers/peerstest"
+	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal"

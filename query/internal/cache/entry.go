@@ -11,7 +11,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
-	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/query/internal/partial"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

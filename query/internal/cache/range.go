@@ -13,13 +13,13 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/util/annotations"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/deltas"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/execute"
 	"github.com/strandline-db/strandline/query/internal/notes"
+	"github.com/strandline-db/strandline/query/internal/partial"
 	"github.com/strandline-db/strandline/query/internal/plan"
-	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/stats"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/plan"
 	"github.com/strandline-db/strandline/query/internal/promstorage"
 )

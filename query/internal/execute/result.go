@@ -4,10 +4,10 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/util/stats"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/notes"
-	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/query/internal/partial"
 )
 
 // The values of Result.Engine.

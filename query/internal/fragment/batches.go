@@ -11,9 +11,9 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/notes"
+	"github.com/strandline-db/strandline/query/internal/partial"
 	"github.com/strandline-db/strandline/query/internal/plan"
 	"github.com/strandline-db/strandline/query/internal/syntax"
-	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )

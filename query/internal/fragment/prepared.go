@@ -3,9 +3,9 @@ package fragment
 import (
 	"fmt"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/cache"
-	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/query/internal/exec"
+	"github.com/strandline-db/strandline/query/internal/partial"
 )
 
 // Key returns the key for the label work of a fragment. It includes everything that determines the labels that a

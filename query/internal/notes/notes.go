@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/prometheus/util/annotations"
 
-	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/query/internal/partial"
 )
 
 // Encode renders annotations as the text that the response to a query shows.

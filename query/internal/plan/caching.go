@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/prometheus/promql/parser"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/ast"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/functions"
 	"github.com/strandline-db/strandline/query/internal/increments"
 	"github.com/strandline-db/strandline/query/internal/rangedep"

@@ -12,8 +12,8 @@ import (
 	"github.com/strandline-db/strandline/query/internal/ast"
 	"github.com/strandline-db/strandline/query/internal/computed"
 	"github.com/strandline-db/strandline/query/internal/functions"
+	"github.com/strandline-db/strandline/query/internal/partial"
 	"github.com/strandline-db/strandline/query/internal/syntax"
-	"github.com/strandline-db/strandline/query/partial"
 )
 
 // maxFragmentText limits the text of all fragments of a query, in bytes. Each fragment is padded to

@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/ast"
 	"github.com/strandline-db/strandline/query/internal/functions"
-	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/query/internal/partial"
 )
 
 // PerSeries describes an expression that can be evaluated for each series of one selector independently, given the results of

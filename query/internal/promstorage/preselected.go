@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
 
-	"github.com/strandline-db/strandline/query/exec"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/footprint"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/allowance"
 	"github.com/strandline-db/strandline/query/internal/computed"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
-	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/query/internal/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )

@@ -14,14 +14,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/cache"
 	"github.com/strandline-db/strandline/query/internal/computed"
+	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/execute"
 	"github.com/strandline-db/strandline/query/internal/fragment"
+	"github.com/strandline-db/strandline/query/internal/partial"
 	"github.com/strandline-db/strandline/query/internal/plan"
 	"github.com/strandline-db/strandline/query/internal/syntax"
-	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"

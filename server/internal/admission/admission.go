@@ -6,8 +6,8 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 

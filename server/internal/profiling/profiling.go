@@ -19,7 +19,7 @@ import (
 	"github.com/google/pprof/profile"
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/internal/socket"
 )
 
 // disconnectPoll is how often a recording checks whether its client is still connected.

@@ -73,10 +73,10 @@ func TestFusedOperationsMatchPrometheus(t *testing.T) {
 	found := fusedOperations(t)
 
 	counterparts := map[string]string{
-		"query/exec.addToVariance":             "(*evaluator).aggregation",
-		"query/exec.interpolated":              "quantile",
-		"query/exec.(*line).compute":           "funcPredictLinear",
-		"query/exec.(*evaluation).round.func1": "funcRound.func1",
+		"query/internal/exec.addToVariance":             "(*evaluator).aggregation",
+		"query/internal/exec.interpolated":              "quantile",
+		"query/internal/exec.(*line).compute":           "funcPredictLinear",
+		"query/internal/exec.(*evaluation).round.func1": "funcRound.func1",
 	}
 	for ours, theirs := range counterparts {
 		require.NotEmpty(t, found[promqlPackage+theirs], "%s no longer has a fused operation", theirs)

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/remotedata"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/textfile"
 )

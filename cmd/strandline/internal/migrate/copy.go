@@ -14,9 +14,9 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/remotedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )

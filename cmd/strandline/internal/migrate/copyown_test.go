@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/remotedata"
 )
 
 func TestOwnSeriesAreThoseOfRulesAndTargets(t *testing.T) {

@@ -18,10 +18,10 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/promdata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/remotedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
-	"github.com/strandline-db/strandline/cmd/strandline/promdata"
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 	"github.com/strandline-db/strandline/server/ingest"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 )
 
 // receiveTenantLabel is the external label that Thanos Receive adds to its blocks. Its senders do not have it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )

@@ -16,9 +16,9 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/remotedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/remotedata"
 )
 
 // Selection has the values of the flags --match, --start and --end, each of which may be empty.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 )
 
 // maxPreviewBytes limits the downloads of a dry run, unless its smallest step is larger.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

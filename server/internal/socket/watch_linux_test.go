@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/internal/socket"
 )
 
 func TestWatcherReportsOnlyClosedConnections(t *testing.T) {

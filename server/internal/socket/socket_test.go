@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/internal/socket"
 )
 
 // pair returns both ends of a connection.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/metaowner"
 	"github.com/strandline-db/strandline/shard/model/temporality"

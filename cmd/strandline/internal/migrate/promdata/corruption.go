@@ -3,7 +3,7 @@ package promdata
 import (
 	"fmt"
 
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 )
 
 // damage counts what can't be read.

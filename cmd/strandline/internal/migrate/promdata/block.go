@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata"
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/prometheus/promql/parser"
 
-	"github.com/strandline-db/strandline/server/selector"
+	"github.com/strandline-db/strandline/server/internal/selector"
 )
 
 func newParser() parser.Parser { return parser.NewParser(parser.Options{}) }
