@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/shard/model"
@@ -30,7 +28,8 @@ const (
 type search struct {
 	sets       [][]*labels.Matcher
 	start, end time.Time
-	hints      storage.SearchHints
+	terms      searchTerms
+	order      searchOrder
 	limit      int // results of the answer
 	batch      int // results of a line
 	scored     bool
@@ -52,14 +51,13 @@ func (a *API) searchFor(f *form, what string) (s search, err error) {
 		return s, badData(err)
 	}
 	a.usedNames(s.sets)
-	terms, err := searchTermsOf(f)
-	if err != nil {
+	if s.terms, err = searchTermsOf(f); err != nil {
 		return s, badData(err)
 	}
 	if s.scored, err = boolOr(f, "include_score", false); err != nil {
 		return s, badData(err)
 	}
-	if s.hints.OrderBy, err = searchOrder(f, what); err != nil {
+	if s.order, err = searchOrderOf(f, what); err != nil {
 		return s, badData(err)
 	}
 	if s.limit, err = positiveOr(f, "limit", searchResults); err != nil {
@@ -69,14 +67,10 @@ func (a *API) searchFor(f *form, what string) (s search, err error) {
 		return s, badData(err)
 	}
 	s.batch = min(s.batch, s.limit, maxSearchBatch)
-	s.hints.Limit = min(s.limit, math.MaxInt-1) + 1 // one more tells that there are more
-	if len(terms) > 0 {
-		s.hints.Filter = terms
-	}
 	return s, nil
 }
 
-func searchOrder(f *form, what string) (storage.Ordering, error) {
+func searchOrderOf(f *form, what string) (searchOrder, error) {
 	by, dir := f.Get("sort_by"), f.Get("sort_dir")
 	switch {
 	case dir != "" && by == "":
@@ -88,13 +82,13 @@ func searchOrder(f *form, what string) (storage.Ordering, error) {
 	case by == "score" && len(f.All("search[]")) == 0:
 		return 0, errors.New("sort_by=score requires search[] to be set")
 	case by == "score":
-		return storage.OrderByScoreDesc, nil
+		return bestFirst, nil
 	case by != "" && by != "alpha":
 		return 0, fmt.Errorf("invalid sort_by %q for %s: must be \"alpha\" or \"score\"", by, what)
 	case dir == "dsc":
-		return storage.OrderByValueDesc, nil
+		return descending, nil
 	}
-	return storage.OrderByValueAsc, nil
+	return ascending, nil
 }
 
 func boolOr(f *form, name string, def bool) (bool, error) {
@@ -121,27 +115,16 @@ func positiveOr(f *form, name string, def int) (int, error) {
 	return n, nil
 }
 
-// find returns the names or values that fit, the best first if that is asked for, and whether
-// there are more.
-func (s *search) find(ctx context.Context, each func(context.Context, *model.SelectRequest) ([]string, error)) (found []storage.SearchResult, more bool, err error) {
+// find returns the matching names or values in the requested order, and whether there are more than the limit.
+func (s *search) find(ctx context.Context, each func(context.Context, *model.SelectRequest) ([]string, error)) (_ []searchMatch, more bool, _ error) {
 	all, err := unionOf(ctx, s.sets, func(ctx context.Context, ms []*labels.Matcher) ([]string, error) {
 		return each(ctx, &model.SelectRequest{MinT: millis(s.start), MaxT: millis(s.end), Matchers: ms})
 	})
 	if err != nil {
 		return nil, false, err
 	}
-	hints := s.hints
-	if hints.Filter != nil {
-		hints.Filter = cancelableFilter{hints.Filter, ctx}
-	}
-	found = storage.ApplySearchHints(all, &hints)
-	if err := context.Cause(ctx); err != nil {
-		return nil, false, err
-	}
-	if len(found) > s.limit {
-		return found[:s.limit], true, nil
-	}
-	return found, false, nil
+
+	return s.terms.rank(ctx, all, s.order, s.limit)
 }
 
 // found is one result as it is answered.
@@ -155,7 +138,7 @@ type found struct {
 }
 
 // answer writes results as lines of JSON: batches, then whether that was all.
-func (s *search) answer(list []storage.SearchResult, more bool, show func(string) found) *answer {
+func (s *search) answer(list []searchMatch, more bool, show func(string) found) *answer {
 	ans := &answer{kind: "application/x-ndjson; charset=utf-8"}
 	ans.data = func(e *encoder) error {
 		warnings := ans.warnings
@@ -163,8 +146,9 @@ func (s *search) answer(list []storage.SearchResult, more bool, show func(string
 			n := min(s.batch, len(list))
 			batch := make([]found, n)
 			for i, r := range list[:n] {
-				if batch[i] = show(r.Value); s.scored {
-					batch[i].Score = &list[i].Score
+				batch[i] = show(r.value)
+				if s.scored {
+					batch[i].Score = &list[i].score
 				}
 			}
 			list = list[n:]

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	commonmodel "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/strutil"
 )
 
@@ -28,30 +28,76 @@ type term func(value string) (fits bool, score float64)
 // searchTerms are what was typed; the best of them counts.
 type searchTerms []term
 
-var _ storage.Filter = searchTerms(nil)
+// match returns whether any term matches a value, and the best score. Without terms, every value has the score 1.
+func (s searchTerms) match(value string) (matches bool, best float64) {
+	if len(s) == 0 {
+		return true, 1
+	}
 
-// Accept implements storage.Filter.
-func (s searchTerms) Accept(value string) (fits bool, best float64) {
 	for _, t := range s {
 		if ok, score := t(value); ok {
-			fits, best = true, max(best, score)
+			matches = true
+			best = max(best, score)
 		}
 	}
-	return fits, best
+	return matches, best
 }
 
-// cancelableFilter rejects all values without scoring them once its context is canceled.
-type cancelableFilter struct {
-	storage.Filter
-	ctx context.Context
+// searchOrder is the order of the results of a search.
+type searchOrder int
+
+const (
+	ascending searchOrder = iota
+	descending
+	bestFirst // by descending score, and then by ascending value
+)
+
+// searchMatch is a value that matches the terms of a search.
+type searchMatch struct {
+	value string
+	score float64
 }
 
-// Accept implements storage.Filter.
-func (f cancelableFilter) Accept(value string) (bool, float64) {
-	if f.ctx.Err() != nil {
-		return false, 0
+// rank returns the first matches among sorted values, up to a limit, and whether there are more.
+func (s searchTerms) rank(ctx context.Context, values []string, order searchOrder, limit int) (matches []searchMatch, more bool, _ error) {
+	walk := slices.All(values)
+	if order == descending {
+		walk = slices.Backward(values)
 	}
-	return f.Filter.Accept(value)
+
+	for _, value := range walk {
+		if ctx.Err() != nil {
+			return nil, false, context.Cause(ctx)
+		}
+		ok, score := s.match(value)
+		if !ok {
+			continue
+		}
+
+		more = more || len(matches) == limit
+		if more && order != bestFirst {
+			break
+		}
+
+		// A later value can be better, so the worse half is dropped whenever there are twice as many as needed.
+		matches = append(matches, searchMatch{value, score})
+		if len(matches)/2 >= limit {
+			matches = bestMatches(matches, limit)
+		}
+	}
+
+	if order == bestFirst {
+		matches = bestMatches(matches, limit)
+	}
+	return matches, more, nil
+}
+
+// bestMatches sorts matches in the order bestFirst, and returns at most the first n.
+func bestMatches(matches []searchMatch, n int) []searchMatch {
+	slices.SortFunc(matches, func(a, b searchMatch) int {
+		return cmp.Or(cmp.Compare(b.score, a.score), strings.Compare(a.value, b.value))
+	})
+	return matches[:min(n, len(matches))]
 }
 
 // searchAlgorithms are the values of fuzz_alg.
