@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
@@ -193,4 +194,29 @@ func FuzzParser(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestUnquotedNameErrorNamesItsFeature(t *testing.T) {
+	const feature = "promql-unquoted-utf8-names"
+	strict := query.NewParser(&query.Options{})
+	lenient := query.NewParser(&query.Options{UnquotedUTF8Names: true})
+
+	for _, selector := range []string{"http.server.requests", `up{service.name="a"}`, "job:a.b:sum", "température"} {
+		_, err := strict.ParseExpr("sum(rate(" + selector + "[5m]))")
+		require.ErrorContains(t, err, feature, selector)
+		_, err = strict.ParseMetricSelector(selector)
+		require.ErrorContains(t, err, feature, selector)
+		_, err = strict.ParseMetricSelectors([]string{"up", selector})
+		require.ErrorContains(t, err, feature, selector)
+
+		_, err = lenient.ParseExpr(selector)
+		require.NoError(t, err, selector)
+		_, err = lenient.ParseExpr(selector + " +")
+		require.NotContains(t, err.Error(), feature, selector)
+	}
+
+	for _, text := range []string{"up * 0.5 +", `up{a="b.c"} +`, `{"a.b"} +`, "up +\u00a01", "up{a=“b”}"} {
+		_, err := strict.ParseExpr(text)
+		require.NotContains(t, err.Error(), feature, text)
+	}
 }

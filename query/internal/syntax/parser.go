@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -35,12 +36,15 @@ var ErrTooExpensive = errors.New("the request is too expensive")
 var errTooManyTokens = fmt.Errorf("%w: the expression is too large; the maximum is %d names, numbers, operators and brackets, or ten times as many within braces", ErrTooExpensive, maxWeight/nestingWeight)
 
 // boundedParser rejects input that would use too much memory or CPU time before evaluation starts.
-type boundedParser struct{ parser.Parser }
+type boundedParser struct {
+	parser.Parser
+	unquotedNames bool // names with dots or letters outside ASCII need no quotes
+}
 
 // Bounded returns a parser that accepts Strandline's functions and enforces the limits of this package.
 func Bounded(o parser.Options) parser.Parser {
 	o.Functions = functions.Signatures()
-	return boundedParser{parser.NewParser(o)}
+	return boundedParser{parser.NewParser(o), o.EnableUnquotedUTF8Names}
 }
 
 // ParseExpr implements parser.Parser.
@@ -50,12 +54,7 @@ func (p boundedParser) ParseExpr(text string) (parser.Expr, error) {
 	}
 	expr, err := p.Parser.ParseExpr(simplifyLists(text))
 	if err != nil {
-		if strings.Contains(err.Error(), "enabled") {
-			err = fmt.Errorf("%w; enable experimental features with the promql-features setting", err)
-		} else if hint := metricsQLHint(text, err); hint != "" {
-			err = fmt.Errorf("%w; %s", err, hint)
-		}
-		return expr, err
+		return expr, p.withRemedy(text, err)
 	}
 	if err := checkTree(expr); err != nil {
 		return nil, err
@@ -71,7 +70,12 @@ func (p boundedParser) ParseMetricSelector(text string) ([]*labels.Matcher, erro
 	if err := checkTokens(text); err != nil {
 		return nil, err
 	}
-	return p.Parser.ParseMetricSelector(simplifyLists(text))
+
+	matchers, err := p.Parser.ParseMetricSelector(simplifyLists(text))
+	if err != nil && p.hasUnquotedName(text) {
+		err = fmt.Errorf("%w; %s", err, unquotedNameRemedy)
+	}
+	return matchers, err
 }
 
 // ParseMetricSelectors implements parser.Parser. The limits apply to all selectors together.
@@ -86,7 +90,12 @@ func (p boundedParser) ParseMetricSelectors(texts []string) ([][]*labels.Matcher
 	for i, text := range texts {
 		simplified[i] = simplifyLists(text)
 	}
-	return p.Parser.ParseMetricSelectors(simplified)
+
+	sets, err := p.Parser.ParseMetricSelectors(simplified)
+	if err != nil && slices.ContainsFunc(texts, p.hasUnquotedName) {
+		err = fmt.Errorf("%w; %s", err, unquotedNameRemedy)
+	}
+	return sets, err
 }
 
 // checkTokens checks the limits that must hold before the texts of one request are parsed.
