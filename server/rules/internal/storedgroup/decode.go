@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/rulefmt"
@@ -18,15 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
-// releasedTypeNames keeps the errors of the YAML decoder, which name Go types, the same in all releases.
-var releasedTypeNames = strings.NewReplacer(
-	"storedgroup.Group", "rules.storedGroup",
-	"storedgroup.Rule", "rules.storedRule",
-	"document.Webhook", "rules.storedWebhook",
-	"storedgroup.Verbatim", "rules.verbatim",
-)
-
-// Decode decodes the body of a request. It does not validate the rules.
+// Decode decodes the body of a request. Of the rules, it validates only the metadata, which Parse omits.
 //
 // mimirtool sends invalid YAML for an expression that starts with an empty or indented line. It also reports a rule with
 // empty labels or annotations as changed in every run, because responses omit empty mappings, as those of Mimir do.
@@ -42,7 +33,7 @@ func Decode(body []byte) (*Group, error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(body))
 	decoder.KnownFields(true)
 	if err := cmp.Or(textfile.OneDocument(body), decoder.Decode(g)); err != nil {
-		return nil, fmt.Errorf("the body must be one rule group in YAML, with a name and rules: %.1000s", releasedTypeNames.Replace(err.Error()))
+		return nil, fmt.Errorf("the body must be one rule group in YAML, with a name and rules: %.1000s", err)
 	}
 
 	switch {
@@ -53,6 +44,15 @@ func Decode(body []byte) (*Group, error) {
 	case len(g.SourceTenants) > 0 || g.Align:
 		return nil, errors.New("source_tenants and align_evaluation_time_on_interval are not supported")
 	}
+
+	for i, r := range g.Rules {
+		if r.Metadata == nil {
+			continue
+		}
+		if err := rulefile.CheckMetadata(r.Metadata.Plain(), r.Alert != ""); err != nil {
+			return nil, fmt.Errorf("rule %d, %.100q: %w", i+1, r.Name(), err)
+		}
+	}
 	return g, CheckName("group name", g.Name)
 }
 
@@ -61,7 +61,7 @@ func (g *Group) expandedSize() int {
 	size := len(g.Rules) * g.Labels.size()
 	for _, r := range g.Rules {
 		size += len(r.Record) + len(r.Alert) + len(r.Expr) + len(r.For) + len(r.KeepFiringFor)
-		size += r.Labels.size() + r.Annotations.size()
+		size += r.Labels.size() + r.Annotations.size() + r.Metadata.size()
 	}
 	return size
 }

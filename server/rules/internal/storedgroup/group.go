@@ -37,6 +37,7 @@ type Rule struct {
 	KeepFiringFor string      `yaml:"keep_firing_for,omitempty" json:"keep_firing_for,omitempty"`
 	Labels        VerbatimMap `yaml:"labels,omitempty" json:"labels,omitempty"`
 	Annotations   VerbatimMap `yaml:"annotations,omitempty" json:"annotations,omitempty"`
+	Metadata      VerbatimMap `yaml:"metadata,omitempty" json:"metadata,omitempty"`
 	// Paused is an extension. It is stored only if it is true.
 	Paused *bool `yaml:"paused,omitempty" json:"paused,omitempty"`
 	// Webhook is an extension.
@@ -69,7 +70,7 @@ func (v Verbatim) MarshalYAML() (any, error) {
 	return string(v), nil
 }
 
-// VerbatimMap has labels or annotations.
+// VerbatimMap has labels, annotations or metadata.
 type VerbatimMap map[Verbatim]Verbatim
 
 // Plain returns a copy with ordinary strings.

@@ -50,14 +50,15 @@ func TestUnchangedRules(t *testing.T) {
 	}
 }
 
-func TestDecodeErrorsAreThoseOfEarlierReleases(t *testing.T) {
-	for body, want := range map[string]string{
-		`{nam: g}`:                       "field nam not found in type rules.storedGroup",
-		`{rules: 1}`:                     "into []rules.storedRule",
-		`{labels: 1}`:                    "into rules.verbatimMap",
-		`{rules: [{webhook: {uri: x}}]}`: "field uri not found in type rules.storedWebhook",
-	} {
-		_, err := Decode([]byte(body))
-		require.ErrorContains(t, err, want)
-	}
+func TestMetadataIsValidatedAndKept(t *testing.T) {
+	g, err := Decode([]byte(`{name: g, rules: [{record: r, expr: up, metadata: {help: Targets., type: gauge}}]}`))
+	require.NoError(t, err)
+	text, err := json.Marshal(g)
+	require.NoError(t, err)
+	require.Equal(t, VerbatimMap{"help": "Targets.", "type": "gauge"}, Unmarshal("ns/g", text).Rules[0].Metadata)
+
+	_, err = Decode([]byte(`{name: g, rules: [{record: r, expr: up, metadata: {type: gague}}]}`))
+	require.ErrorContains(t, err, `rule 1, "r": invalid metric type "gague"`)
+	_, err = Decode([]byte(`{name: g, rules: [{alert: A, expr: up, metadata: {help: x}}]}`))
+	require.ErrorContains(t, err, "in alerting rule")
 }

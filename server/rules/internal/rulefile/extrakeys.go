@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"slices"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/rulefmt"
@@ -29,10 +30,10 @@ var vmalertKeys = map[string]string{
 }
 
 // unknownKey matches an error of the YAML decoder.
-var unknownKey = regexp.MustCompile(`^(line \d+): field (.*) not found in type `)
+var unknownKey = regexp.MustCompile(`^(line \d+): field (.*) not found in type (\S+)`)
 
-// parseRuleFile is rulefmt.Parse, except that it ignores or explains the keys of vmalert. These keys do not hide the
-// errors of the rules.
+// parseRuleFile is rulefmt.Parse, except that it accepts the metadata of a rule, and ignores or explains the keys of vmalert.
+// These keys do not hide the errors of the rules.
 func parseRuleFile(data []byte, p parser.Parser) (*rulefmt.RuleGroups, []error) {
 	logger := slog.New(slog.DiscardHandler)
 	parsed, errs := rulefmt.Parse(data, false, model.UTF8Validation, p, logger)
@@ -42,7 +43,7 @@ func parseRuleFile(data []byte, p parser.Parser) (*rulefmt.RuleGroups, []error) 
 	}
 
 	var keyErrs []error
-	fromVMAlert := false
+	hasExtraKeys := false
 	for _, text := range typeErr.Errors {
 		m := unknownKey.FindStringSubmatch(text)
 		if m == nil {
@@ -50,17 +51,21 @@ func parseRuleFile(data []byte, p parser.Parser) (*rulefmt.RuleGroups, []error) 
 		}
 
 		remedy, known := vmalertKeys[m[2]]
-		fromVMAlert = fromVMAlert || known
+		if m[2] == "metadata" && (m[3] == "rulefmt.Rule" || m[3] == "rulefmt.RuleNode") {
+			known = true
+		}
+
+		hasExtraKeys = hasExtraKeys || known
 		if !known {
 			keyErrs = append(keyErrs, errors.New(text))
 		} else if remedy != "" {
 			keyErrs = append(keyErrs, fmt.Errorf("%s: only vmalert supports the key %s: %s", m[1], m[2], remedy))
 		}
 	}
-	if !fromVMAlert {
+	if !hasExtraKeys {
 		return parsed, errs
 	}
 
 	parsed, errs = rulefmt.Parse(data, true, model.UTF8Validation, p, logger)
-	return parsed, append(keyErrs, errs...)
+	return parsed, slices.Concat(keyErrs, metadataErrors(data), errs)
 }
