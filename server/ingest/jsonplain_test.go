@@ -31,9 +31,7 @@ func FuzzPlainLineMatchesEncodingJSON(f *testing.F) {
 		require.Equal(t, want, got)
 		wantText, err := json.Marshal(&want)
 		require.NoError(t, err)
-		gotText, err := got.appendPlain(nil, labels.FromMap(got.Metric))
-		require.NoError(t, err)
-		require.Equal(t, string(wantText)+"\n", string(gotText))
+		require.JSONEq(t, string(wantText), string(got.appendPlain(nil, labels.FromMap(got.Metric))))
 	})
 }
 
@@ -47,9 +45,10 @@ func TestExportedLabelsAreEscaped(t *testing.T) {
 		for _, ls := range []labels.Labels{labels.FromStrings("a", "b", "c", text), labels.FromStrings("x"+text, "y"), labels.EmptyLabels()} {
 			want, err := json.Marshal(ls.Map())
 			require.NoError(t, err)
-			got, err := appendMetric([]byte("prefix"), ls)
-			require.NoError(t, err)
-			require.Equal(t, "prefix"+string(want), string(got))
+			got, hasPrefix := bytes.CutPrefix(appendMetric([]byte("prefix"), ls), []byte("prefix"))
+			require.True(t, hasPrefix)
+			require.True(t, utf8.Valid(got))
+			require.JSONEq(t, string(want), string(got))
 		}
 	}
 }

@@ -159,7 +159,7 @@ func (s *lineSplitter) next(rows int) ([]byte, error) {
 		size += costExemplar + len(e.Labels)
 	}
 	if line.isPlain() {
-		return s.encodePlain(&line)
+		return s.encodePlain(&line), nil
 	}
 
 	line.Metric = s.metric.Map()
@@ -167,12 +167,12 @@ func (s *lineSplitter) next(rows int) ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-func (s *lineSplitter) encodePlain(line *jsonLine) (_ []byte, err error) {
+func (s *lineSplitter) encodePlain(line *jsonLine) []byte {
 	if s.buf == nil {
 		return line.appendPlain(nil, s.metric)
 	}
-	*s.buf, err = line.appendPlain((*s.buf)[:0], s.metric)
-	return *s.buf, err
+	*s.buf = line.appendPlain((*s.buf)[:0], s.metric)
+	return *s.buf
 }
 
 func marshalHistogram(h *model.HistogramSample) ([]byte, error) {

@@ -6,6 +6,7 @@ import (
 )
 
 // jsonScanner reads the tokens of JSON text. A syntax error fails the request.
+// With jsontext.Decoder instead, a whole request takes a fifth more CPU time (BenchmarkHandler).
 type jsonScanner struct {
 	*meter
 	text   []byte
