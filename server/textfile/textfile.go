@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -26,10 +25,13 @@ var ErrEncoding = errors.New("the input is not valid UTF-8: save it as UTF-8 or 
 // ErrPacked: a text that is packed can't be unpacked to its end.
 var ErrPacked = errors.New("the compressed input is truncated or corrupt: compress or copy it again")
 
+// errArchive means that the input is a container that this package does not open.
+var errArchive = errors.New("the input is a spreadsheet, a zip archive or an xz file, not text: if it is a spreadsheet, save it as CSV; otherwise, decompress the input")
+
 // NewReader returns the text in r, as UTF-8 if it says what it is, and with line ends that are
 // read as such. The result may hold memory until it is read to its end.
 func NewReader(r io.Reader) (io.Reader, error) {
-	plain, err := unpacked(bufio.NewReader(r))
+	plain, err := decompressed(bufio.NewReader(r))
 	if err != nil {
 		return nil, err
 	}
@@ -47,8 +49,8 @@ func IsPlain(text []byte) bool {
 	return bytes.IndexByte(text, '\r') < 0
 }
 
-// unpacked returns what is in gzip or zstd, and anything else as it is.
-func unpacked(r *bufio.Reader) (io.Reader, error) {
+// decompressed returns the contents of gzip or zstd data, and any other input unchanged.
+func decompressed(r *bufio.Reader) (io.Reader, error) {
 	magic, err := r.Peek(4)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -59,10 +61,8 @@ func unpacked(r *bufio.Reader) (io.Reader, error) {
 		plain, err = gzip.NewReader(r)
 	case m == "\x28\xb5\x2f\xfd", m == "\x50\x2a\x4d\x18": // pzstd begins with a frame that is skipped
 		plain, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
-	case m == "\xd0\xcf\x11\xe0", m == "PK\x03\x04" && isSpreadsheetZip(r): // the first is the container of xls
-		return nil, errors.New("the input is a spreadsheet (xlsx, ods or xls), not text: open it and save it as CSV")
-	case m == "\xfd7zX", m == "PK\x03\x04":
-		return nil, errors.New("xz and zip compression are not supported: decompress the input, or compress it with gzip or zstd")
+	case m == "\xfd7zX", m == "PK\x03\x04", m == "\xd0\xcf\x11\xe0": // xz; zip, xlsx or ods; xls
+		return nil, errArchive
 	default:
 		return r, nil
 	}
@@ -70,15 +70,6 @@ func unpacked(r *bufio.Reader) (io.Reader, error) {
 		return nil, fmt.Errorf("%w: %w", ErrPacked, err)
 	}
 	return unpacking{plain}, nil
-}
-
-// spreadsheetEntry matches the name that an xlsx or ods file has for its first zip entry.
-var spreadsheetEntry = regexp.MustCompile(`^(\[Content_Types]\.xml|_rels/|docProps/|xl/|mimetypeapplication/vnd\.oasis\.opendocument\.spreadsheet)`)
-
-func isSpreadsheetZip(r *bufio.Reader) bool {
-	const nameOffset = 30
-	head, _ := r.Peek(128) // A shorter input is matched as it is.
-	return spreadsheetEntry.Match(head[min(nameOffset, len(head)):])
 }
 
 // unpacking tells faults as those of the packing, whose own words ("unexpected EOF") don't.
