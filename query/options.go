@@ -122,8 +122,4 @@ type QueryOptions struct {
 	NoCache bool
 	// Trace requests Result.Trace.
 	Trace bool
-	// Delegate has no effect.
-	//
-	// Deprecated: Each node evaluates the queries that it receives.
-	Delegate bool
 }

@@ -13,9 +13,9 @@ import (
 )
 
 func TestEditorRole(t *testing.T) {
-	s, err := New(&Options{Auth: tokensOf(t, auth.Editor)})
+	s, err := newWithStubs(&Options{Auth: tokensOf(t, auth.Editor)})
 	require.NoError(t, err)
-	s.Mount(fake{}, everyPath(""))
+	s.mountStubs(respondOK, respondOK)
 	for request, code := range map[string]int{
 		getQuery: 200, "POST /api/v1/silences": 200, "DELETE /api/v1/silences/a": 200, "POST /api/v1/alerts/subscribe": 200,
 		"PUT /api/v1/dashboards/a": 200, "GET /api/v1/dashboard_versions": 200,
@@ -27,18 +27,15 @@ func TestEditorRole(t *testing.T) {
 }
 
 // failing responds with 409 to every request.
-type failing struct{}
-
-func (failing) Handle(ctx *fasthttp.RequestCtx) bool {
+func failing(ctx *fasthttp.RequestCtx) {
 	ctx.Error("conflict\n", fasthttp.StatusConflict)
-	return true
 }
 
 func TestAuditRecordsChangesAndOutcomes(t *testing.T) {
 	var log strings.Builder
-	s, err := New(&Options{Auth: tokensOf(t, auth.Admin), Audit: slog.New(slog.NewJSONHandler(&log, nil))})
+	s, err := newWithStubs(&Options{Auth: tokensOf(t, auth.Admin), Audit: slog.New(slog.NewJSONHandler(&log, nil))})
 	require.NoError(t, err)
-	s.Mount(fake{}, failing{})
+	s.mountStubs(respondOK, failing)
 	s.withBearer("POST /api/v1/admin/tsdb/delete_series?extra_label=a=b", "admin")
 	require.Contains(t, log.String(), `"scope":"{a=\"b\"}"`)
 	for _, c := range []struct{ uri, body, want string }{

@@ -21,9 +21,7 @@ import (
 )
 
 // counting answers a write with the length of its body.
-type counting struct{}
-
-func (counting) Handle(ctx *fasthttp.RequestCtx) { fmt.Fprint(ctx, len(ctx.PostBody())) }
+func counting(ctx *fasthttp.RequestCtx) { fmt.Fprint(ctx, len(ctx.PostBody())) }
 
 // guarded is a Server that each role has its name as a token for.
 func guarded(t *testing.T, o *Options) *Server {
@@ -37,11 +35,11 @@ func guarded(t *testing.T, o *Options) *Server {
 	if o.Auth, err = auth.New(&auth.Options{Tokens: tokens}); err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(o)
+	s, err := newWithStubs(o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(counting{}, fakeAPI{})
+	s.mountStubs(counting, fakeAPI)
 	return s
 }
 
@@ -210,17 +208,15 @@ func heap() int64 {
 }
 
 // large answers with 4 MiB that it writes into the connection's own buffer.
-type large struct{}
-
-func (large) Handle(ctx *fasthttp.RequestCtx) { _, _ = ctx.Write(make([]byte, 4<<20)) }
+func large(ctx *fasthttp.RequestCtx) { _, _ = ctx.Write(make([]byte, 4<<20)) }
 
 // TestBuffersOfAnswers: a connection that is idle does not keep the buffer of a large answer.
 func TestBuffersOfAnswers(t *testing.T) {
-	s, err := New(nil)
+	s, err := newWithStubs(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(large{})
+	s.mountStubs(large, notFound)
 	addr, before := listening(t, s), heap()
 	for range 10 {
 		c := dial(t, addr)

@@ -24,10 +24,9 @@ import (
 // blockingAPI reports each request on started, and responds when done is closed.
 type blockingAPI struct{ started, done chan struct{} }
 
-func (b blockingAPI) Handle(*fasthttp.RequestCtx) bool {
+func (b blockingAPI) Handle(*fasthttp.RequestCtx) {
 	b.started <- struct{}{}
 	<-b.done
-	return true
 }
 
 func TestConnectionLimit(t *testing.T) {
@@ -48,11 +47,11 @@ func testConnectionLimit(t *testing.T, secure bool) {
 		require.NoError(t, err)
 		o.TLS = cert.TLS()
 	}
-	s, err := New(o)
+	s, err := newWithStubs(o)
 	require.NoError(t, err)
 	block := blockingAPI{make(chan struct{}), make(chan struct{})}
 	release := sync.OnceFunc(func() { close(block.done) })
-	s.Mount(fake{}, block)
+	s.mountStubs(respondOK, block.Handle)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	go s.Serve(ln)

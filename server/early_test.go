@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestBeforeMount: while the storage opens, writes are taken, the server is not ready, and queries wait.
@@ -13,16 +15,16 @@ func TestBeforeMount(t *testing.T) {
 		then func(*Server)
 		want int
 	}{
-		"opened":   {func(s *Server) { s.Mount(fake{}, fakeAPI{}) }, 200},
+		"opened":   {func(s *Server) { s.mountStubs(respondOK, fakeAPI) }, 200},
 		"stopped":  {(*Server).Unmount, 503},
 		"too long": {func(*Server) {}, 503},
 	} {
-		s, err := New(&Options{Hosts: []string{"here.example"}})
+		s, err := newWithStubs(&Options{Hosts: []string{"here.example"}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		synctest.Test(t, func(t *testing.T) {
-			s.MountWrites(fake{})
+			require.NoError(t, s.MountWriteFeatures(writeStubs{}))
 			query := make(chan int, 1)
 			go func() { query <- s.as("GET /api/v1/query", nil).StatusCode() }()
 			synctest.Wait()
@@ -42,19 +44,19 @@ func TestBeforeMount(t *testing.T) {
 func TestHeldUp(t *testing.T) {
 	var why atomic.Value
 	why.Store("")
-	s, err := New(&Options{Hosts: []string{"here.example"}, Waits: func() string { return why.Load().(string) }})
+	s, err := newWithStubs(&Options{Hosts: []string{"here.example"}, Waits: func() string { return why.Load().(string) }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		s.MountWrites(fake{})
+		require.NoError(t, s.MountWriteFeatures(writeStubs{}))
 		query := make(chan int, 1)
 		go func() { query <- s.as("GET /api/v1/query", nil).StatusCode() }()
 		synctest.Wait()
 		why.Store("waiting for n2")
 		time.Sleep(time.Second)
 		write := s.as("POST /api/v1/write", nil).StatusCode()
-		s.Mount(fake{}, fakeAPI{})
+		s.mountStubs(respondOK, fakeAPI)
 		if got := <-query; got != 503 || write != 503 {
 			t.Errorf("query %d, write %d, want 503", got, write)
 		}

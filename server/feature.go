@@ -43,13 +43,8 @@ func (s *Server) Routes() []api.Route { return slices.Clone(s.routes) }
 // collectRoutes builds the route table. The server's own routes are last, because /query is a view of the web UI for
 // every method that no other route lists.
 func (s *Server) collectRoutes() {
-	if s.o.Features == nil {
-		s.routes = releasedRoutes()
-	} else {
-		s.routes = routesOf(s.o.Features)
-	}
 	own := s.ownRoutes()
-	s.routes = append(s.routes, own...)
+	s.routes = append(routesOf(s.o.Features), own...)
 	s.table = routing.NewTable(s.routes)
 	s.ownHandlers = map[*routing.Route]fasthttp.RequestHandler{}
 	for _, r := range own {
@@ -61,22 +56,18 @@ func (s *Server) collectRoutes() {
 func (s *Server) findRoute(method string, u *fasthttp.URI) routing.Match {
 	m := s.table.FindURI(method, u)
 	if m.Route == nil {
-		m.Route = s.unlistedRoute(string(u.Path()))
+		m.Route = unlistedRoute(string(u.Path()))
 	}
 	return m
 }
 
 // unlistedRoute returns the route for a path that is not in the route table.
-func (s *Server) unlistedRoute(path string) *routing.Route {
-	// A program that mounts its own handler below /d/ must not find it public.
-	if web.IsView(path) || s.o.ListedRoutesOnly && web.IsGrafanaLink(path) {
+func unlistedRoute(path string) *routing.Route {
+	if web.IsView(path) || web.IsGrafanaLink(path) {
 		return &routing.Route{Role: routing.Public, Group: groupPage, BeforeMount: true}
 	}
-	r := &routing.Route{Role: routing.Public, Group: groupOther}
-	if !s.o.ListedRoutesOnly {
-		r = additionalRoute(path)
-	}
-	r.BeforeMount = r.Group == groupOther
+
+	r := &routing.Route{Role: routing.Public, Group: groupOther, BeforeMount: true}
 	if strings.HasPrefix(path, otlpPrefix) {
 		r.Finish = otlphttp.ConvertError
 	}
@@ -85,8 +76,3 @@ func (s *Server) unlistedRoute(path string) *routing.Route {
 
 // otlpPrefix also covers the paths for logs and traces, whose senders expect an error in their protocol.
 const otlpPrefix = "/api/v1/otlp/"
-
-// isUnknown reports whether the response to a request is 404, whichever handlers are mounted.
-func (s *Server) isUnknown(r *routing.Route) bool {
-	return r.Group == groupOther && s.o.ListedRoutesOnly
-}

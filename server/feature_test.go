@@ -37,7 +37,7 @@ type lateFeature struct{ *notes }
 
 func serverWithFeature(t *testing.T) (*Server, *lateFeature) {
 	f := &lateFeature{}
-	s, err := New(&Options{Features: []Feature{f}, Auth: serverWithRoles(t, true).Authenticator(), ListedRoutesOnly: true})
+	s, err := New(&Options{Features: []Feature{f}, Auth: serverWithRoles(t).Authenticator()})
 	require.NoError(t, err)
 	return s, f
 }
@@ -45,7 +45,7 @@ func serverWithFeature(t *testing.T) (*Server, *lateFeature) {
 func TestFeatureRoutesAreKnownBeforeMount(t *testing.T) {
 	s, _ := serverWithFeature(t)
 	require.Equal(t, [4]int{503, 503, 403, 503}, s.statusByRole("GET /api/v1/notes/a"), "a declared route")
-	require.Equal(t, [4]int{404, 404, 404, 404}, s.statusByRole("GET /api/v1/rules"), "a released route of a missing feature")
+	require.Equal(t, [4]int{404, 404, 404, 404}, s.statusByRole("GET /api/v1/rules"), "a route of a missing feature")
 	require.Equal(t, [4]int{200, 200, 200, 200}, s.statusByRole("GET /-/healthy"), "a route of the server")
 }
 
@@ -72,7 +72,7 @@ func TestMountedFeatureServesItsRoutes(t *testing.T) {
 }
 
 func TestMountRejectsUnknownRoutes(t *testing.T) {
-	require.ErrorContains(t, serverWithRoles(t, true).MountWriteFeatures(&notes{}), "not in Options.Features")
+	require.ErrorContains(t, serverWithRoles(t).MountWriteFeatures(&notes{}), "not in Options.Features")
 	s, f := serverWithFeature(t)
 	require.ErrorContains(t, s.MountWriteFeatures(f), "without the API")
 }

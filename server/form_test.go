@@ -17,22 +17,19 @@ import (
 )
 
 // echo answers with the parameters of a form.
-type echo struct{}
-
-func (echo) Handle(ctx *fasthttp.RequestCtx) bool {
+func echo(ctx *fasthttp.RequestCtx) {
 	for k, v := range ctx.PostArgs().All() {
 		ctx.Write([]byte(string(k) + "=" + string(v) + ";"))
 	}
-	return true
 }
 
 // TestForms: a form in parts is as good as any other, and what can't be read of one is said.
 func TestForms(t *testing.T) {
-	s, err := New(nil)
+	s, err := newWithStubs(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(fake{}, echo{})
+	s.mountStubs(respondOK, echo)
 	base := listening(t, s)
 	part := func(head, value string) string {
 		return "--b\r\nContent-Disposition: form-data; " + head + "\r\n\r\n" + value + "\r\n"
@@ -68,7 +65,7 @@ func TestParameterLimitAppliesOnlyToForms(t *testing.T) {
 	base := listening(t, serverWithBudget(t, nil, func(*fasthttp.RequestCtx) {}))
 	body := strings.Repeat(`m{url="/?a&b"} 1`+"\n", maxParameters)
 	for path, want := range map[string]int{"/api/v1/import": 200, "/write": 200, "/metrics/job/a": 200, "/api/v1/dashboards/import": 200,
-		"/query": 400, "/api/v1/query": 400, "/api/v1/custom": 400} {
+		"/query": 400, "/api/v1/query": 400, "/api/v1/x": 400} {
 		res, err := http.Post("http://"+base+path, "application/x-www-form-urlencoded", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
@@ -86,11 +83,11 @@ func TestInfluxToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(&Options{Auth: a})
+	s, err := newWithStubs(&Options{Auth: a})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(fake{}, echo{})
+	s.mountStubs(respondOK, echo)
 	for shown, want := range map[string]int{"Token secret": 200, "Token other": 401, "Bearer secret": 200} {
 		ctx := &fasthttp.RequestCtx{}
 		ctx.Request.Header.SetMethod("POST")
@@ -108,12 +105,12 @@ func TestInfluxToken(t *testing.T) {
 //
 //tier:long
 func TestSilence(t *testing.T) {
-	s, err := New(nil)
+	s, err := newWithStubs(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.http.ReadTimeout = 2 * time.Second // The client must be able to send its bytes on a busy machine.
-	s.Mount(fake{}, echo{})
+	s.mountStubs(respondOK, echo)
 	base := listening(t, s)
 	for sent, want := range map[string]string{"": "", "GET / HT": "HTTP/1.1 503"} {
 		c, err := net.Dial("tcp", base)
@@ -139,11 +136,11 @@ func TestCrossOrigin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(&Options{Auth: a})
+	s, err := newWithStubs(&Options{Auth: a})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(fake{}, echo{})
+	s.mountStubs(respondOK, echo)
 	s.SetOrigins(Origins{Read: regexp.MustCompile(`^(?:https://.*[.]a)$`), Live: []string{"https://live.b"}})
 	for _, c := range []struct {
 		method, path, origin string

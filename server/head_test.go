@@ -19,11 +19,8 @@ import (
 )
 
 // mirror responds with the path, the query, the body and the cookie named last of a request.
-type mirror struct{}
-
-func (mirror) Handle(ctx *fasthttp.RequestCtx) bool {
+func mirror(ctx *fasthttp.RequestCtx) {
 	fmt.Fprintf(ctx, "%s?%s %d %s %s", ctx.Path(), ctx.URI().QueryString(), ctx.QueryArgs().Len(), ctx.PostBody(), ctx.Request.Header.Cookie("last"))
-	return true
 }
 
 // TestLongHeads requires that long URLs and headers arrive intact, whatever precedes and follows them on the connection,
@@ -43,11 +40,11 @@ func TestLongHeads(t *testing.T) {
 		if secure {
 			o.TLS = cert.TLS()
 		}
-		s, err := New(o)
+		s, err := newWithStubs(o)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Mount(fake{}, mirror{})
+		s.mountStubs(respondOK, mirror)
 		c := dial(t, listening(t, s))
 		if secure {
 			c = tls.Client(c, &tls.Config{InsecureSkipVerify: true})
@@ -83,9 +80,9 @@ func TestLongHeads(t *testing.T) {
 
 // TestBodyOfPipelinedRequest requires that a body is not mistaken for a head if its own head needed no read.
 func TestBodyOfPipelinedRequest(t *testing.T) {
-	s, err := New(nil)
+	s, err := newWithStubs(nil)
 	require.NoError(t, err)
-	s.Mount(fake{}, mirror{})
+	s.mountStubs(respondOK, mirror)
 	client, server := net.Pipe() // Each write is one read.
 	defer client.Close()
 	go s.http.ServeConn(newRetryListener(nil, &s.o, s.longHeads).wrap(server))
@@ -206,11 +203,11 @@ func (pieces) SetReadDeadline(time.Time) error { return nil }
 func BenchmarkIdleConnections(b *testing.B) {
 	for _, n := range []int{0, 1 << 19} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			s, err := New(nil)
+			s, err := newWithStubs(nil)
 			if err != nil {
 				b.Fatal(err)
 			}
-			s.Mount(fake{}, mirror{})
+			s.mountStubs(respondOK, mirror)
 			addr := listening(b, s)
 			before := heap()
 			conns := make([]net.Conn, b.N)

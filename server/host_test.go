@@ -16,9 +16,9 @@ import (
 // hostServer returns a function that sends a request to a new server, and returns its status. The request has the bearer
 // token "admin", which a server without authentication ignores.
 func hostServer(t *testing.T, o *Options) func(method, path, host, origin string) int {
-	s, err := New(o)
+	s, err := newWithStubs(o)
 	require.NoError(t, err)
-	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+	s.mountStubs(respondOK, fakeAPI)
 
 	return func(method, path, host, origin string) int {
 		rc := &fasthttp.RequestCtx{}
@@ -96,9 +96,9 @@ func TestSenderWithUnlistedHostRetriesAndIsCounted(t *testing.T) {
 }
 
 func TestForwardedHostIsChecked(t *testing.T) {
-	s, err := New(&Options{OwnHosts: []string{"machine.example"}})
+	s, err := newWithStubs(&Options{OwnHosts: []string{"machine.example"}})
 	require.NoError(t, err)
-	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+	s.mountStubs(respondOK, fakeAPI)
 
 	for forwarded, want := range map[string]int{"stranger.com": 421, "stranger.com, proxy": 421, "machine.example:443": 200, "localhost": 200} {
 		rc := &fasthttp.RequestCtx{}

@@ -1,5 +1,3 @@
-//lint:file-ignore SA1019 These tests also cover the deprecated way to mount handlers.
-
 package server
 
 import (
@@ -15,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 )
 
@@ -33,9 +30,9 @@ func influxServer(t *testing.T) (*Server, *strings.Builder) {
 	require.NoError(t, err)
 	log := &strings.Builder{}
 	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	s, err := New(&Options{Auth: a, ListedRoutesOnly: true, Logger: logger, Audit: logger})
+	s, err := newWithStubs(&Options{Auth: a, Logger: logger, Audit: logger})
 	require.NoError(t, err)
-	s.MountServices(fake{}, Services{api.ServiceTextIngest: everyPath("ingest")})
+	s.mountStubs(respondOK, respondWith("ingest"))
 	return s, log
 }
 

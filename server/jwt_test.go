@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const getQuery, postWrite = "GET /api/v1/query", "POST /api/v1/write"
@@ -82,19 +84,20 @@ func TestStoredWorkFollowsItsMapping(t *testing.T) {
 	s := p.node()
 	id, err := s.auth.Load().Identify("Bearer " + p.jwt("first", claims{"groups": "shop"}))
 	require.NoError(t, err)
+	owner := auth.OwnerOf(scope.With(context.WithValue(t.Context(), auth.IdentityKey{}, id), id.Reads()))
+
 	current := func(mappings ...auth.Mapping) string {
 		p.options.Providers[0].Mappings = mappings
 		p.reload(s)
-		scope, ok := s.AuthorScope(id.Author())
-		return fmt.Sprint(scope.String(), ok)
+		access, err := s.AccessOf(owner)
+		if err != nil {
+			return err.Error()
+		}
+		return access.Scope.String()
 	}
 	p.options.Providers[0].ClientSecret = "rotated"
-	p.options.Tokens[0].Name, p.options.Tokens[0].Team = id.Name, id.Team
-	p.options.Tokens[0].Everything = true
-	other := auth.Mapping{Group: "other", Role: auth.Editor, Team: "shop", Everything: true}
-	require.Equal(t, `{namespace="new"}true`, current(other, auth.Mapping{Group: "shop", Role: auth.Editor, Team: "shop", Scope: namespaceScope(t, "new")}))
-	require.Equal(t, "false", current(other, auth.Mapping{Group: "shop", Role: auth.Read, Team: "shop", Everything: true}))
-	require.Equal(t, "false", current(other))
+	require.Equal(t, `{namespace="new"}`, current(auth.Mapping{Group: "shop", Role: auth.Editor, Team: "shop", Scope: namespaceScope(t, "new")}))
+	require.Contains(t, current(auth.Mapping{Group: "shop", Role: auth.Editor, Team: "other", Everything: true}), "suspended")
 }
 
 func TestServiceAccountTokens(t *testing.T) {
@@ -188,11 +191,7 @@ func TestTokenExpiry(t *testing.T) {
 	require.NoError(t, err)
 	p.clock.Advance(time.Hour - time.Second)
 	requireResponse(t, s.withCookie(getQuery, cookie), 200, "")
-	_, active := s.AuthorScope(id.Author())
-	require.True(t, active)
 	p.clock.Advance(time.Second)
-	_, active = s.AuthorScope(id.Author())
-	require.False(t, active, "subscriptions are suspended with the token of their author")
 	requireResponse(t, s.withBearer(getQuery, "local"), 401, "expired at 2027-01-15T09:00:00Z")
 	requireResponse(t, s.withCookie(getQuery, cookie), 401, "")
 	require.False(t, s.auth.Load().Holds(id, auth.Read))

@@ -17,8 +17,6 @@ const mountWait = 30 * time.Second
 // handlers are the handlers of mounted features. They are immutable.
 type handlers struct {
 	byRoute map[*routing.Route]fasthttp.RequestHandler // by the route in Server.table
-	// other is offered the requests that have no handler in byRoute. Only the deprecated methods set it.
-	other func(*fasthttp.RequestCtx, *routing.Route) bool
 }
 
 // serve serves a request and returns true if it has a handler. h may be nil.
@@ -26,11 +24,13 @@ func (h *handlers) serve(rc *fasthttp.RequestCtx, m routing.Match) bool {
 	if h == nil {
 		return false
 	}
-	if handler := h.byRoute[m.Route]; handler != nil {
-		m.Serve(rc, handler)
-		return true
+
+	handler := h.byRoute[m.Route]
+	if handler == nil {
+		return false
 	}
-	return h.other != nil && h.other(rc, m.Route)
+	m.Serve(rc, handler)
+	return true
 }
 
 // bind returns the handlers of routes. a may be nil if no route has a Data handler.
@@ -73,7 +73,7 @@ func (s *Server) MountWriteFeatures(features ...Feature) error {
 	if err != nil {
 		return err
 	}
-	s.mountEarly(h)
+	s.early.Store(&early{h, make(chan struct{})})
 	return nil
 }
 
@@ -85,8 +85,6 @@ type early struct {
 	*handlers
 	ended chan struct{} // closed by mount
 }
-
-func (s *Server) mountEarly(h *handlers) { s.early.Store(&early{h, make(chan struct{})}) }
 
 func (s *Server) mount(h *handlers) {
 	s.mounted.Store(h)
@@ -138,7 +136,7 @@ func (s *Server) awaitMount(e *early) {
 func (s *Server) dispatch(rc *fasthttp.RequestCtx, m routing.Match) {
 	h := s.mounted.Load()
 	switch {
-	case s.isUnknown(m.Route):
+	case m.Group == groupOther:
 		notFound(rc)
 	case h == nil && !m.BeforeMount:
 		s.respondStarting(rc)

@@ -21,17 +21,14 @@ import (
 
 // Options configure a Server. A nil *Options or a zero field selects the default.
 type Options struct {
-	// Features supply the route table. MountFeatures installs their handlers. Default: the routes of the deprecated
-	// function api.Routes, for the deprecated method Mount.
+	// Features supply the route table. MountFeatures installs their handlers. The response for any other path is 404,
+	// before authentication.
 	Features []Feature
 
 	Auth *auth.Authenticator // nil: everyone is admin
 	TLS  *tls.Config         // nil: plain HTTP
 	// Insecure permits listening beyond loopback without TLS and Auth.
 	Insecure bool
-	// ListedRoutesOnly makes the server respond with 404, before authentication, to every path that
-	// is not in the route table. Leave it false to serve additional paths with Mount.
-	ListedRoutesOnly bool
 	// Hosts are the names that the Host header may contain, in addition to OwnHosts, the host of ExternalURL and the names
 	// that a stranger cannot register. If it is empty, the header is checked only without Auth, and only in requests that
 	// a web page may have sent.

@@ -125,13 +125,13 @@ func (p *fakeProvider) jwt(key string, changes claims) string {
 
 // node returns a server whose external URL is https://here.example/db/.
 func (p *fakeProvider) node() *Server {
-	s, err := New(&Options{ExternalURL: &url.URL{Scheme: "https", Host: "here.example", Path: "/db/"}, Audit: slog.New(slog.NewJSONHandler(&p.audit, nil))})
+	s, err := newWithStubs(&Options{ExternalURL: &url.URL{Scheme: "https", Host: "here.example", Path: "/db/"}, Audit: slog.New(slog.NewJSONHandler(&p.audit, nil))})
 	require.NoError(p.t, err)
 	p.reload(s)
 	sessions := auth.NewSessions(p.store, p.clock)
 	p.t.Cleanup(sessions.Close)
 	s.SetSessions(sessions)
-	s.Mount(fake{}, everyPath("served"))
+	s.mountStubs(respondOK, respondWith("served"))
 	return s
 }
 

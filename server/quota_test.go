@@ -14,9 +14,7 @@ import (
 )
 
 // storing says that it has stored 1,000 samples.
-type storing struct{}
-
-func (storing) Handle(ctx *fasthttp.RequestCtx) { quota.Stored(ctx, 1000) }
+func storing(ctx *fasthttp.RequestCtx) { quota.Stored(ctx, 1000) }
 
 // TestQuotasAtTheDoor: a writer beyond its limit is told to try again, before its body is read, and a
 // reader that there are too many requests. Others are served.
@@ -30,11 +28,11 @@ func TestQuotasAtTheDoor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(&Options{Auth: a})
+	s, err := newWithStubs(&Options{Auth: a})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(storing{}, fakeAPI{})
+	s.mountStubs(storing, fakeAPI)
 	addr := listening(t, s)
 	for i, c := range []struct {
 		token, request string

@@ -1,5 +1,3 @@
-//lint:file-ignore SA1019 These tests also cover the deprecated way to mount handlers.
-
 package server
 
 import (
@@ -26,11 +24,6 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// handlerFunc handles all paths.
-type handlerFunc func(*fasthttp.RequestCtx)
-
-func (f handlerFunc) Handle(rc *fasthttp.RequestCtx) bool { f(rc); return true }
-
 // call serves a request without a connection.
 func (s *Server) call(method, uri, body string) *fasthttp.Response {
 	rc := &fasthttp.RequestCtx{}
@@ -41,11 +34,11 @@ func (s *Server) call(method, uri, body string) *fasthttp.Response {
 	return &rc.Response
 }
 
-func serverWithBudget(t *testing.T, o *Options, h handlerFunc) *Server {
+func serverWithBudget(t *testing.T, o *Options, h fasthttp.RequestHandler) *Server {
 	t.Helper()
-	s, err := New(o)
+	s, err := newWithStubs(o)
 	require.NoError(t, err)
-	s.Mount(fake{}, h)
+	s.mountStubs(respondOK, h)
 	return s
 }
 
@@ -53,12 +46,15 @@ func TestRoutesUseTheBudget(t *testing.T) {
 	b, charged := budget.New(budget.Options{Slots: 1, Queued: -1}), false
 	s := serverWithBudget(t, &Options{Budget: b}, func(rc *fasthttp.RequestCtx) { charged = budget.Of(api.Context(t.Context(), rc)) != nil })
 	var unqueued []string
-	for _, r := range api.Routes() {
+	for _, r := range s.Routes() {
 		if len(r.Methods) == 0 || r.Path == "/debug/pprof/" {
 			continue
 		}
 		path := regexp.MustCompile(`\{\w+\}`).ReplaceAllString(r.Path, "x")
-		if s.call(r.Methods[0], path, ""); r.Service != api.ServiceServer && r.Service != api.ServiceRemoteWrite {
+		charged = false
+		s.call(r.Methods[0], path, "")
+		_, isOwn := s.ownHandlers[s.table.Declared(&r)]
+		if !isOwn {
 			require.Equal(t, r.Role == auth.Read || r.Role == auth.Editor || r.Role == auth.Admin, charged, path)
 		}
 		require.Empty(t, b.Status().Reads, path)
@@ -74,11 +70,11 @@ func TestRoutesUseTheBudget(t *testing.T) {
 		}
 	}
 	require.ElementsMatch(t, strings.Fields(`query query_range metrics/realtime metrics/historical slo live live/sse metrics/stream
-		status/buildinfo status/runtimeinfo status/active_queries status/reads notifications cluster/status /metrics
-		/version status/walreplay features notifications/live status/flags rules alerts alertmanagers silences alerts/subscribe
+		status/buildinfo status/runtimeinfo status/active_queries status/reads notifications /metrics
+		/version status/walreplay features notifications/live status/flags rules alerts alertmanagers alert_delivery silences alerts/subscribe
 		/config/v1/rules /config/v1/rules/x rule_groups rule_group_versions slo/x slo_preview backfills backfills/x
-		alerts/subscribe/x health/circuits dashboards dashboards/x manual status/config status/self_metrics status/capacity status/usage
-		status/tsdb/blocks status/top_queries status/drops openapi.yaml targets targets/metadata scrape_pools scrape_pools/config kubernetes/objects`), unqueued)
+		alerts/subscribe/x health/circuits dashboards dashboards/x status/config status/self_metrics
+		status/tsdb/blocks status/top_queries status/drops openapi.yaml targets targets/metadata scrape_pools scrape_pools/config`), unqueued)
 }
 
 func TestListingsHaveTheirOwnQueue(t *testing.T) {
@@ -229,7 +225,6 @@ func TestReadRestartsWithoutMemory(t *testing.T) {
 		{"listing", "/api/v1/alerts", 0, 3, 200},
 		{"timeout parameter", "/api/v1/query", time.Nanosecond, 1, 503},
 		{"admin", "/api/v1/admin/tsdb/delete_series", 0, 1, 503},
-		{"unlisted", "/api/v1/custom", 0, 1, 503},
 	} {
 		b := budget.New(budget.Options{Bytes: 128 << 20, Wait: time.Millisecond})
 		_, rule := b.Hold(t.Context(), budget.Request{Class: budget.Rule})

@@ -71,7 +71,7 @@ func (panicking) Read([]byte) (int, error) { panic("in the stream") }
 
 func TestPanicDoesNotStopServer(t *testing.T) {
 	s := guarded(t, &Options{})
-	s.Mount(panicking{})
+	s.mountStubs(panicking{}.Handle, notFound)
 	addr := listening(t, s)
 	const write = "POST /api/v1/write HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer write\r\nContent-Length: 0\r\n\r\n"
 	require.Equal(t, 500, exchange(t, addr, write))

@@ -1,14 +1,14 @@
-//lint:file-ignore SA1019 These tests also cover the deprecated way to mount handlers.
-
 package server
 
 import (
 	"crypto/sha256"
 	"encoding/hex"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/api"
@@ -16,7 +16,7 @@ import (
 )
 
 // serverWithRoles returns a server that has one token per role. The token is the name of the role.
-func serverWithRoles(t *testing.T, listedOnly bool) *Server {
+func serverWithRoles(t *testing.T) *Server {
 	t.Helper()
 	var tokens []auth.Token
 	for _, r := range []auth.Role{auth.Read, auth.Write, auth.Admin} {
@@ -27,7 +27,7 @@ func serverWithRoles(t *testing.T, listedOnly bool) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(&Options{Auth: a, ListedRoutesOnly: listedOnly})
+	s, err := newWithStubs(&Options{Auth: a})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,12 +57,8 @@ func (s *Server) statusByRole(request string) (codes [4]int) {
 	return codes
 }
 
-// everyPath handles all requests, and responds with its value.
-type everyPath string
-
-func (e everyPath) Handle(ctx *fasthttp.RequestCtx) bool {
-	ctx.SetBodyString(string(e))
-	return true
+func respondWith(body string) fasthttp.RequestHandler {
+	return func(rc *fasthttp.RequestCtx) { rc.SetBodyString(body) }
 }
 
 func TestRoutesKeepReleasedRoles(t *testing.T) {
@@ -70,7 +66,7 @@ func TestRoutesKeepReleasedRoles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := serverWithRoles(t, true)
+	s := serverWithRoles(t)
 	for _, line := range strings.Split(strings.TrimSpace(string(text)), "\n")[1:] {
 		f := strings.Fields(line)
 		for method, want := range map[string]string{"GET": f[2], "HEAD": f[3], "POST": f[3], "PUT": f[3], "DELETE": f[3], "OPTIONS": f[3], "PATCH": f[3]} {
@@ -86,7 +82,7 @@ func TestRoutesKeepReleasedRoles(t *testing.T) {
 
 // TestQueryPathIsShared checks that /query is both a public view and an InfluxDB write route.
 func TestQueryPathIsShared(t *testing.T) {
-	s, view := serverWithRoles(t, true), access{Group: groupPage, Role: api.Public, Admission: api.Unqueued}
+	s, view := serverWithRoles(t), access{Group: groupPage, Role: api.Public, Admission: api.Unqueued}
 	for method, want := range map[string]access{"GET": view, "HEAD": view, "POST": {"write", auth.Write, api.Unqueued, false, true}} {
 		if got := s.routeOf(method, "/query"); got != want {
 			t.Errorf("%s: got %v, want %v", method, got, want)
@@ -96,14 +92,13 @@ func TestQueryPathIsShared(t *testing.T) {
 
 func TestUnlistedPathIsNotFound(t *testing.T) {
 	for state, mount := range map[string]func(*Server){
-		"starting":      func(*Server) {},
-		"MountWrites":   func(s *Server) { s.MountWrites(fake{}, everyPath("")) },
-		"Mount":         func(s *Server) { s.Mount(fake{}, everyPath("")) },
-		"MountServices": func(s *Server) { s.MountServices(fake{}, Services{api.ServiceAPI: everyPath(""), "": everyPath("")}) },
+		"starting": func(*Server) {},
+		"opening":  func(s *Server) { require.NoError(t, s.MountWriteFeatures(writeStubs{})) },
+		"mounted":  func(s *Server) { s.mountStubs(respondOK, respondOK) },
 	} {
-		s := serverWithRoles(t, true)
+		s := serverWithRoles(t)
 		mount(s)
-		for _, path := range []string{"/x", "/api/v1/", "/api/v1/x", "/api/v1/query/", "/api/v1/admin/x", "/api/v1/import/x", "/api/v1/otlp/v1/logs",
+		for _, path := range []string{"/x", "/api/v1/", "/api/v1/none", "/api/v1/query/", "/api/v1/admin/none", "/api/v1/import/x", "/api/v1/otlp/v1/logs",
 			"/api/v1/label/a/b/values", "/api/v1/label/values", "/api/v1/dashboardsx"} {
 			for _, method := range []string{"GET ", "POST "} {
 				if got := s.statusByRole(method + path); got != [4]int{404, 404, 404, 404} {
@@ -115,43 +110,25 @@ func TestUnlistedPathIsNotFound(t *testing.T) {
 }
 
 func TestCrossSitePostToUnlistedPathIsDenied(t *testing.T) {
-	res := serverWithRoles(t, true).as("POST /x", map[string]string{"Origin": "https://other.example"})
+	res := serverWithRoles(t).as("POST /x", map[string]string{"Origin": "https://other.example"})
 	if res.StatusCode() != 403 {
 		t.Errorf("got %d, want 403", res.StatusCode())
 	}
 }
 
-func TestServiceReceivesOnlyItsRoutes(t *testing.T) {
-	s := serverWithRoles(t, true)
-	s.MountServices(fake{}, Services{api.ServiceAPI: everyPath("api"), api.ServiceRules: everyPath("rules")})
-	for path, want := range map[string]string{"/api/v1/label/job/values": "api", "/api/v1/alerts": "rules", "/api/v1/slo": "no such path", "/health": "healthy"} {
-		if got := string(s.as("GET "+path, map[string]string{"Authorization": "Bearer read"}).Body()); !strings.Contains(got, want) {
-			t.Errorf("%s: got %q, want %q", path, got, want)
-		}
-	}
-}
-
-func TestMountServesAdditionalPaths(t *testing.T) {
-	s := serverWithRoles(t, false)
-	if got := s.as("POST /api/v1/import/x", map[string]string{"Authorization": "Bearer write"}).StatusCode(); got != 503 {
-		t.Errorf("before Mount: got %d, want 503", got)
-	}
-	s.Mount(fake{}, everyPath(""))
-	for path, want := range map[string][4]int{
-		"/api/v1/x":        {401, 200, 403, 200},
-		"/api/v1/import/x": {401, 403, 200, 200},
-		"/api/v1/otlp/x":   {401, 403, 200, 200},
-		"/api/v1/admin/x":  {401, 403, 403, 200},
-		"/x":               {401, 403, 403, 200},
-	} {
-		if got := s.statusByRole("POST " + path); got != want {
-			t.Errorf("%s: got %v, want %v", path, got, want)
+func TestNoRouteIsShadowed(t *testing.T) {
+	s := serverWithRoles(t)
+	placeholder := regexp.MustCompile(`\{\w+\}`)
+	for _, r := range s.Routes() {
+		for _, method := range r.Methods {
+			found := s.table.Find(method, placeholder.ReplaceAllString(r.Path, "x"))
+			require.Same(t, s.table.Declared(&r), found.Route, "%s %s", method, r.Path)
 		}
 	}
 }
 
 func TestAliasesHaveTheRouteOfTheirOriginal(t *testing.T) {
-	s := serverWithRoles(t, true)
+	s := serverWithRoles(t)
 	for alias, original := range map[string]string{
 		"/api/v1/push": "/api/v1/write", "/api/v1/receive": "/api/v1/write", "/otlp/v1/metrics": "/api/v1/otlp/v1/metrics",
 		"/v1/metrics": "/api/v1/otlp/v1/metrics", "/opentelemetry/v1/metrics": "/api/v1/otlp/v1/metrics",

@@ -29,7 +29,7 @@ func scopeOfRequest(s *Server, id auth.Identity, uri, form, headers string) stri
 }
 
 func TestRequestScope(t *testing.T) {
-	s, err := New(&Options{TenantLabel: "t"})
+	s, err := newWithStubs(&Options{TenantLabel: "t"})
 	require.NoError(t, err)
 	const read, write = "/api/v1/query?", "/api/v1/write?"
 	for _, c := range []struct{ uri, form, headers, want string }{
@@ -72,7 +72,7 @@ func TestRequestScope(t *testing.T) {
 }
 
 func TestRequestScopeWithoutTenantLabel(t *testing.T) {
-	s, err := New(nil)
+	s, err := newWithStubs(nil)
 	require.NoError(t, err)
 	for _, headers := range []string{"X-Scope-OrgID: a", "THANOS-TENANT: a/b", "X-Scope-OrgID:"} {
 		require.Empty(t, scopeOfRequest(s, auth.Identity{}, "/write", "", headers))

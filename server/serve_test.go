@@ -26,7 +26,7 @@ func TestServesOverTLSUntilShutdown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(&Options{TLS: cert.TLS()})
+	s, err := newWithStubs(&Options{TLS: cert.TLS()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,24 +14,6 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 )
 
-type fake struct{}
-
-func (fake) Handle(*fasthttp.RequestCtx) {}
-
-type fakeAPI struct{}
-
-func (fakeAPI) Handle(ctx *fasthttp.RequestCtx) bool {
-	if string(ctx.Path()) == "/api/v1/panic" {
-		panic("x")
-	}
-	return string(ctx.Path()) == "/api/v1/query"
-}
-
-// fakeLive is a second handler of paths.
-type fakeLive struct{}
-
-func (fakeLive) Handle(ctx *fasthttp.RequestCtx) bool { return string(ctx.Path()) == "/api/v1/live" }
-
 func TestEveryRouteAgainstEveryRole(t *testing.T) {
 	var tokens []auth.Token
 	for _, r := range []auth.Role{auth.Read, auth.Write, auth.Admin} {
@@ -42,11 +24,11 @@ func TestEveryRouteAgainstEveryRole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(&Options{Auth: a, Metrics: func(*fasthttp.RequestCtx) {}})
+	s, err := newWithStubs(&Options{Auth: a, Metrics: func(*fasthttp.RequestCtx) {}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+	s.mountStubs(respondOK, fakeAPI)
 	for path, want := range map[string][4]int{ // none, read, write, admin
 		"/-/healthy":                 {200, 200, 200, 200},
 		"/-/ready":                   {200, 200, 200, 200},
@@ -68,7 +50,7 @@ func TestEveryRouteAgainstEveryRole(t *testing.T) {
 		"/query?g0.expr=up":          {200, 200, 200, 200},
 		"/licences.txt":              {200, 200, 200, 200},
 		"/assets/none.js":            {404, 404, 404, 404},
-		"/none":                      {401, 403, 403, 404},
+		"/none":                      {404, 404, 404, 404},
 		"POST /":                     {404, 404, 404, 404},
 
 		"/api/v1/status/active_queries":         {401, 404, 403, 404},
@@ -109,11 +91,11 @@ func TestChallenge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(&Options{Auth: a})
+	s, err := newWithStubs(&Options{Auth: a})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+	s.mountStubs(respondOK, fakeAPI)
 	for header, want := range map[string]string{
 		"": `Basic realm="strandline"`, "Sec-Fetch-Mode: navigate": `Basic realm="strandline"`,
 		"Sec-Fetch-Mode: cors": "", "Sec-Fetch-Mode: same-origin": "", "Origin: " + home: "", headerPage + ": x": "", // browsers name no mode over plain HTTP
@@ -132,7 +114,7 @@ func TestRefusesOpenListener(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	s, err := New(nil)
+	s, err := newWithStubs(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +124,7 @@ func TestRefusesOpenListener(t *testing.T) {
 }
 
 func TestAnswers503UntilMounted(t *testing.T) {
-	s, err := New(nil)
+	s, err := newWithStubs(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +143,7 @@ func TestAnswers503UntilMounted(t *testing.T) {
 		}
 	}
 	check(503)
-	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+	s.mountStubs(respondOK, fakeAPI)
 	check(200)
 	s.Unmount()
 	check(503)
@@ -172,7 +154,7 @@ func TestAuthIsReplacedButNotGivenUpInTheOpen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(&Options{Auth: a})
+	s, err := newWithStubs(&Options{Auth: a})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,18 +173,18 @@ func TestAuthIsReplacedButNotGivenUpInTheOpen(t *testing.T) {
 // TestForeignPagesChangeNothing: a browser would send the user's credentials along.
 func TestForeignPagesChangeNothing(t *testing.T) {
 	var audit strings.Builder
-	s, err := New(&Options{Hosts: []string{"here.example"}, Audit: slog.New(slog.NewTextHandler(&audit, nil))})
+	s, err := newWithStubs(&Options{Hosts: []string{"here.example"}, Audit: slog.New(slog.NewTextHandler(&audit, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+	s.mountStubs(respondOK, fakeAPI)
 	denied := 0
 	for origin, ok := range map[string]bool{
 		"": true, "http://here.example:9595": true, "https://HERE.example:9595": true,
 		"http://here.example": false, "https://evil.example": false, "null": false, "http://here.example:9595.evil.example": false, "::": false,
 	} {
 		for path, changes := range map[string]bool{
-			"POST /api/v1/write": true, "POST /api/v1/admin/backup": true, "POST /api/v1/alerts/subscribe": true, "DELETE /api/v1/alerts/subscribe/x": true,
+			"POST /api/v1/write": true, "POST /api/v1/admin/x": true, "POST /api/v1/alerts/subscribe": true, "DELETE /api/v1/alerts/subscribe/x": true,
 			"GET /api/v1/alerts/subscribe": false, "POST /api/v1/query": false, "OPTIONS /api/v1/write": false,
 		} {
 			ctx := &fasthttp.RequestCtx{}
@@ -227,7 +209,7 @@ func TestForeignPagesChangeNothing(t *testing.T) {
 }
 
 func TestBadOptionsAreAllReported(t *testing.T) {
-	_, err := New(&Options{MaxBody: -1, MaxConns: -1})
+	_, err := newWithStubs(&Options{MaxBody: -1, MaxConns: -1})
 	if !errors.Is(err, ErrBadOptions) || !strings.Contains(err.Error(), "MaxBody") || !strings.Contains(err.Error(), "MaxConns") {
 		t.Fatalf("got %v", err)
 	}

@@ -41,14 +41,14 @@ func tokensOf(t *testing.T, roles ...auth.Role) *auth.Authenticator {
 // newGuarded is a server with a token for each role and the sessions of a store.
 func newGuarded(t *testing.T, store auth.Store) *Server {
 	t.Helper()
-	s, err := New(&Options{Auth: tokensOf(t, auth.Read, auth.Write, auth.Admin)})
+	s, err := newWithStubs(&Options{Auth: tokensOf(t, auth.Read, auth.Write, auth.Admin)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	k := auth.NewSessions(store, nil)
 	t.Cleanup(k.Close)
 	s.SetSessions(k)
-	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+	s.mountStubs(respondOK, fakeAPI)
 	return s
 }
 
@@ -230,7 +230,7 @@ func TestWhoIsSignedIn(t *testing.T) {
 func TestAccessOfSessions(t *testing.T) {
 	s := newGuarded(t, hooktest.NewStore())
 	var may []func() bool
-	s.Mount(fake{}, connecting(func(ctx *fasthttp.RequestCtx) { may = append(may, s.Access(ctx)) }))
+	s.mountStubs(respondOK, func(ctx *fasthttp.RequestCtx) { may = append(may, s.Access(ctx)) })
 	first, _ := s.signInAs(t, auth.Read, home, "")
 	second, _ := s.signInAs(t, auth.Read, home, "")
 	for _, cookie := range []string{first, second} {
@@ -256,16 +256,12 @@ func TestAccessOfSessions(t *testing.T) {
 	expect(false, false, false)
 }
 
-type connecting func(*fasthttp.RequestCtx)
-
-func (f connecting) Handle(ctx *fasthttp.RequestCtx) bool { f(ctx); return true }
-
 // TestStayingSignedIn: while the server starts, whose storage will tell who has signed in, the page
 // is told to wait, and not to ask for a password.
 func TestStayingSignedIn(t *testing.T) {
 	store := hooktest.NewStore()
 	cookie, _ := newGuarded(t, store).signInAs(t, auth.Read, home, "")
-	s, err := New(&Options{Auth: tokensOf(t, auth.Read)})
+	s, err := newWithStubs(&Options{Auth: tokensOf(t, auth.Read)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -278,7 +274,7 @@ func TestStayingSignedIn(t *testing.T) {
 	k := auth.NewSessions(store, nil)
 	defer k.Close()
 	s.SetSessions(k)
-	s.Mount(fake{}, fakeAPI{}, fakeLive{})
+	s.mountStubs(respondOK, fakeAPI)
 	if got := s.as("GET /api/v1/query", h).StatusCode(); got != 200 {
 		t.Errorf("after the restart: got %d", got)
 	}

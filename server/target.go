@@ -25,7 +25,7 @@ func (s *Server) stripPrefix(h *fasthttp.RequestHeader) {
 		return
 	}
 	path, _, _ := strings.Cut(string(h.RequestURI()), "?")
-	if s.table.Find(string(h.Method()), path).Route == nil && s.unlistedRoute(path).Group == groupOther {
+	if s.table.Find(string(h.Method()), path).Route == nil && unlistedRoute(path).Group == groupOther {
 		h.SetRequestURI("/" + string(bytes.TrimLeft(rest, "/")))
 	}
 }

@@ -1,5 +1,3 @@
-//lint:file-ignore SA1019 These tests also cover the deprecated way to mount handlers.
-
 package server
 
 import (
@@ -19,16 +17,11 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 )
 
-// told knows every path below /api/v1/ and keeps what the last request was to it.
-type told struct{ last atomic.Pointer[string] }
+// targetRecorder records the host and the path of the last request.
+type targetRecorder struct{ last atomic.Pointer[string] }
 
-func (a *told) Handle(ctx *fasthttp.RequestCtx) bool {
-	if !strings.HasPrefix(string(ctx.Path()), "/api/v1/") {
-		return false
-	}
-	s := string(ctx.Host()) + " " + string(ctx.Path())
-	a.last.Store(&s)
-	return true
+func (r *targetRecorder) Handle(rc *fasthttp.RequestCtx) {
+	r.last.Store(new(string(rc.Host()) + " " + string(rc.Path())))
 }
 
 // listening serves on loopback until the test ends, and returns the address.
@@ -75,15 +68,15 @@ func exchange(t *testing.T, addr, request string) int {
 //
 //tier:long
 func TestOneHostAndPath(t *testing.T) {
-	s, err := New(&Options{Hosts: []string{"here.example"}, Metrics: func(*fasthttp.RequestCtx) {}})
+	s, err := newWithStubs(&Options{Hosts: []string{"here.example"}, Metrics: func(*fasthttp.RequestCtx) {}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	handler := &told{}
-	s.Mount(fake{}, handler)
+	handler := &targetRecorder{}
+	s.mountStubs(respondOK, handler.Handle)
 	addr := listening(t, s)
 	paths := []string{"/x"}
-	for _, r := range api.Routes() {
+	for _, r := range s.Routes() {
 		if strings.HasSuffix(r.Path, "/") {
 			r.Path += "x"
 		}
@@ -133,10 +126,10 @@ func TestOneHostAndPath(t *testing.T) {
 // TestAbsoluteTarget requires that the host of an absolute target replaces the Host header, in short and long heads,
 // and that the list of hosts and the origin check apply to it.
 func TestAbsoluteTarget(t *testing.T) {
-	s, err := New(&Options{Hosts: []string{"here.example"}})
+	s, err := newWithStubs(&Options{Hosts: []string{"here.example"}})
 	require.NoError(t, err)
-	handler := &told{}
-	s.Mount(fake{}, handler)
+	handler := &targetRecorder{}
+	s.mountStubs(respondOK, handler.Handle)
 	addr := listening(t, s)
 
 	const path = "/api/v1/admin/x"
@@ -184,12 +177,12 @@ func TestBelowAPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := New(&Options{ExternalURL: u, Hosts: []string{"here.example"}})
+		s, err := newWithStubs(&Options{ExternalURL: u, Hosts: []string{"here.example"}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		handler := &told{}
-		s.Mount(fake{}, handler)
+		handler := &targetRecorder{}
+		s.mountStubs(respondOK, handler.Handle)
 		base := "http://" + listening(t, s)
 		client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 		for path, want := range asked {

@@ -44,13 +44,13 @@ func (s *Server) asMember(line, team string, cookies ...string) *fasthttp.Respon
 
 // echoIdentity makes a server respond with the role, team and scope of the caller.
 func echoIdentity(s *Server) *Server {
-	s.Mount(fake{}, connecting(func(ctx *fasthttp.RequestCtx) {
+	s.mountStubs(respondOK, func(ctx *fasthttp.RequestCtx) {
 		if ctx.QueryArgs().Len() > 0 { // as the handlers of live queries do
 			ctx.SetStatusCode(fasthttp.StatusBadRequest)
 		}
 		id := auth.Of(ctx)
 		ctx.SetBodyString(string(id.Role) + " " + id.Team + " " + id.Scope.String())
-	}))
+	})
 	return s
 }
 
@@ -104,7 +104,7 @@ func TestChosenTeamOfALiveConnection(t *testing.T) {
 	p := newTeamsProvider(t)
 	s := p.node()
 	var holds func() bool
-	s.Mount(fake{}, connecting(func(ctx *fasthttp.RequestCtx) { holds = s.Access(ctx) }))
+	s.mountStubs(respondOK, func(ctx *fasthttp.RequestCtx) { holds = s.Access(ctx) })
 	connect := func() []string {
 		cookies := p.signInWithGroups(s, "shop bank")
 		s.asMember("GET /api/v1/live", "bank", cookies...)
@@ -138,7 +138,7 @@ func TestAdminChoosesAnyTeam(t *testing.T) {
 	requireResponse(t, s.asMember(getQuery, "gone", cookies...), 403, "not available")
 
 	var holds func() bool
-	s.Mount(fake{}, connecting(func(ctx *fasthttp.RequestCtx) { holds = s.Access(ctx) }))
+	s.mountStubs(respondOK, func(ctx *fasthttp.RequestCtx) { holds = s.Access(ctx) })
 	s.asMember("GET /api/v1/live", "bank", cookies...)
 	require.True(t, holds(), "the access of a new connection")
 	p.options.Teams[1].Scope = namespaceScope(t, "vault")

@@ -16,12 +16,12 @@ import (
 // TestUnreadableRequests: a request that can't be read is answered for what it is, and one of
 // a sender of remote-write that was slow so that it tries again.
 func TestUnreadableRequests(t *testing.T) {
-	s, err := New(&Options{MaxBody: 10})
+	s, err := newWithStubs(&Options{MaxBody: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.http.ReadTimeout = 50 * time.Millisecond
-	s.Mount(fake{}, fakeAPI{})
+	s.mountStubs(respondOK, fakeAPI)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestUnreadableRequests(t *testing.T) {
 
 // TestProfilesAreListed: the list of profiles is where those of Go have it.
 func TestProfilesAreListed(t *testing.T) {
-	s, err := New(nil)
+	s, err := newWithStubs(nil)
 	if err != nil {
 		t.Fatal(err)
 	}

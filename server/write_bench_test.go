@@ -46,15 +46,18 @@ func BenchmarkWrite(b *testing.B) {
 	for _, n := range []int{500, 2000, 200_000} {
 		request := writeOf(b, n)
 		b.Run(fmt.Sprintf("%dKiB", len(request)>>10), func(b *testing.B) {
-			s, err := New(nil)
-			if err != nil {
-				b.Fatal(err)
-			}
 			h, err := ingest.New(nowhere{}, nil)
 			if err != nil {
 				b.Fatal(err)
 			}
-			s.Mount(h)
+			s, err := New(&Options{Features: []Feature{h}})
+			if err != nil {
+				b.Fatal(err)
+			}
+			if err := s.MountFeatures(nil); err != nil {
+				b.Fatal(err)
+			}
+
 			addr := listening(b, s)
 			b.ReportAllocs()
 			b.SetBytes(int64(len(request)))

@@ -27,7 +27,7 @@ func (s *Server) recordWrite(rc *fasthttp.RequestCtx, r *routing.Route) {
 	case storesSamples(rc, r), r.Group == groupWrite && isRemoteWrite:
 		credential, _ := rc.UserValue(credentialKey{}).(string)
 		s.writes.Record(rc, credential, writeoutcome.Of(rc))
-	case r.Role != auth.Write && isRemoteWrite, s.isUnknown(r) && writeoutcome.IsMisdirected(rc):
+	case r.Role != auth.Write && isRemoteWrite, r.Group == groupOther && writeoutcome.IsMisdirected(rc):
 		// An unknown path requires no credentials, so the sender has not been identified yet.
 		id, _ := s.identify(&rc.Request.Header, rc.Conn(), r) // A rejected credential has a name too.
 		s.writes.Record(rc, id.Name, writeoutcome.WrongURL)

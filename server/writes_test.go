@@ -68,7 +68,7 @@ func TestEveryWriteIsCountedOnce(t *testing.T) {
 	in, err := ingest.New(outcomeStore{}, nil)
 	require.NoError(t, err)
 	reg := prometheus.NewRegistry()
-	s, err := New(&Options{Auth: a, Features: []Feature{in}, ListedRoutesOnly: true, MaxBody: 100, Registerer: reg})
+	s, err := New(&Options{Auth: a, Features: []Feature{in}, MaxBody: 100, Registerer: reg})
 	require.NoError(t, err)
 	require.NoError(t, s.MountFeatures(nil))
 	addr := listening(t, s)

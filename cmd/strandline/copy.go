@@ -26,7 +26,7 @@ if no sample was verified.`,
 		Example: `  strandline copy --to http://victoria:8428/api/v1/write
   strandline copy --to http://mimir:8080/api/v1/push --to-query-url http://mimir:8080/prometheus --to-header 'X-Scope-OrgID: team-a'`,
 		Args:    cobra.NoArgs,
-		PreRunE: exclusiveFlags("no-verify", "to-query-url", "verify-wait", "tolerance", "ignore-label", "accept-existing", "restart"),
+		PreRunE: exclusiveFlags("no-verify", "to-query-url", "verify-wait", "tolerance", "ignore-label", "accept-existing"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return migrate.Copy(cmd.Context(), consoleOf(cmd), &f)
 		},
@@ -44,8 +44,6 @@ if no sample was verified.`,
 	fl.DurationVar(&f.VerifyWait, "verify-wait", time.Minute, "maximum time that the destination needs to make a written sample readable")
 	fl.BoolVar(&f.NoVerify, "no-verify", false, "do not read the destination: send all samples, including those that it already has, and verify none")
 	fl.BoolVar(&f.AcceptExisting, "accept-existing", false, "treat the samples that the destination already has as its own, even if their values or external labels differ from this server's")
-	fl.BoolVar(&f.AcceptExisting, "restart", false, "earlier name of --accept-existing")
-	_ = fl.MarkHidden("restart") // the flag exists
 	fl.BoolVar(&f.DryRun, "dry-run", false, "report how many samples would be sent, and which ones the destination cannot represent")
 	_ = cmd.MarkFlagRequired("to") // the flag exists
 	return cmd

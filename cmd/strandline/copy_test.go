@@ -73,7 +73,7 @@ func TestCopyRejectsExternalLabelsThatSplitSeries(t *testing.T) {
 		require.Regexp(t, `(?s)would split series.*specify --external-labels `+c.right+`.*exit status 1`, combinedOutput(append(args, "--external-labels", c.wrong)...))
 		require.Contains(t, tool(t, append(args, "--external-labels", c.right)...), "5 samples sent")
 		require.Contains(t, tool(t, args...), "0 samples sent, 6 of 6 verified", "without the flag")
-		forced := combinedOutput(append(args, "--external-labels", c.wrong, "--restart")...)
+		forced := combinedOutput(append(args, "--external-labels", c.wrong, "--accept-existing")...)
 		require.Regexp(t, `(?s)warning: .*would split series.*6 samples sent`, forced)
 		require.NotContains(t, forced, "exit status")
 		require.Regexp(t, `(?s)specify --external-labels keep.*exit status 1`, combinedOutput(args...), "the destination has both forms")
@@ -158,7 +158,7 @@ func TestRepeatedCopyReportsAlteredSamples(t *testing.T) {
 	for range 2 {
 		require.Regexp(t, `(?s)1 of 2 verified.*1 samples are missing or different.*exit status 1`, combinedOutput(args...))
 	}
-	require.Regexp(t, `(?s)1 samples are skipped and not verified.*1 of 2 verified\n<nil>`, combinedOutput(append(args, "--restart")...))
+	require.Regexp(t, `(?s)1 samples are skipped and not verified.*1 of 2 verified\n<nil>`, combinedOutput(append(args, "--accept-existing")...))
 }
 
 func TestCopyOfHAPairKeepsQueryResults(t *testing.T) {

@@ -172,18 +172,3 @@ func TestManualIndexNamesIncidentGuide(t *testing.T) {
 		t.Errorf("the list of pages does not refer to the incident guide:\n%s", out.String())
 	}
 }
-
-func TestManualAcceptsPageAliases(t *testing.T) {
-	for alias, name := range map[string]string{
-		"disk": "storage", "move": "migration", "objectives": "slos", "page": "web-ui",
-		"pair": "ingestion", "series": "cardinality", "settings": "configuration",
-	} {
-		var out strings.Builder
-		cmd := newRoot()
-		cmd.SetOut(&out)
-		cmd.SetArgs([]string{"manual", alias})
-		if err := cmd.Execute(); err != nil || out.String() != read(t, "manual/"+name+".md") {
-			t.Errorf("manual %s does not print %s: %v, %.40q", alias, name, err, out.String())
-		}
-	}
-}

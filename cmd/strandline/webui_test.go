@@ -1,43 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"io/fs"
-	"net/url"
 	"os"
 	"path"
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
-
-	"github.com/strandline-db/strandline/server/web"
 )
-
-// TestReleasedManualLinks follows the page names of earlier releases, and the links in their alerts and web UI.
-func TestReleasedManualLinks(t *testing.T) {
-	ui, err := web.New()
-	require.NoError(t, err)
-	for link := range strings.FieldsSeq(read(t, "testdata/released-manual-links.txt")) {
-		var request fasthttp.RequestCtx
-		request.Request.SetRequestURI("/" + link)
-		name := string(request.QueryArgs().Peek("page"))
-		require.True(t, ui.Handle(&request), link)
-		target, err := url.Parse(cmp.Or(string(request.Response.Header.Peek("Location")), link))
-		require.NoError(t, err, link)
-		page := read(t, "manual/"+target.Query().Get("page")+".md")
-		require.Contains(t, anchors(page), target.Query().Get("at"), link)
-
-		var printed strings.Builder
-		cmd := newRoot()
-		cmd.SetOut(&printed)
-		cmd.SetArgs([]string{"manual", name})
-		require.NoError(t, cmd.Execute(), link)
-		require.Equal(t, page, printed.String(), link)
-	}
-}
 
 // TestWebUILinksToManual checks that the manual pages and anchors that the web UI links to exist.
 func TestWebUILinksToManual(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v2"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 )
 
 // groupOf returns a Group with one URL and the relabeling rules in a YAML text.
@@ -92,7 +93,7 @@ func TestSilenceOmitsLabelsThatRelabelingRemoves(t *testing.T) {
 	rc.Request.Header.SetMethod(http.MethodPost)
 	rc.Request.SetRequestURI("/api/v1/silences")
 	rc.Request.SetBodyString(`{"labels": {"alertname": "A", "env": "x", "pod": "p", "replica": "a"}, "duration": "2h", "createdBy": "ann", "comment": "c"}`)
-	require.True(t, alertmanager.NewSilenceAPI(s, labels.EmptyLabels).Handle(&rc))
+	require.True(t, routingtest.Serve(&rc, alertmanager.NewSilenceAPI(s, labels.EmptyLabels)))
 	require.Equal(t, http.StatusCreated, rc.Response.StatusCode())
 	require.Len(t, bodies, 1)
 	require.Contains(t, <-bodies, `"matchers":[{"name":"alertname","value":"A","isRegex":false},{"name":"env","value":"x","isRegex":false}]`)
@@ -122,7 +123,7 @@ func TestSilencesMatchRelabeledAlerts(t *testing.T) {
 		rc.Request.Header.SetMethod(method)
 		rc.Request.SetRequestURI("/api/v1/silences")
 		rc.Request.SetBodyString(body)
-		require.True(t, api.Handle(&rc))
+		require.True(t, routingtest.Serve(&rc, api))
 		return &rc.Response
 	}
 	create := func(ls string) *fasthttp.Response {

@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 )
 
 const validSilence = `{"labels": {"alertname": "A"}, "duration": "2h", "createdBy": "ann", "comment": "deploy"}`
@@ -28,7 +29,7 @@ func callSilences(t *testing.T, method, path, body string, urls ...string) (int,
 	rc.Request.Header.SetMethod(method)
 	rc.Request.SetRequestURI("/api/v1/silences" + path)
 	rc.Request.SetBodyString(body)
-	require.True(t, alertmanager.NewSilenceAPI(s, labels.EmptyLabels).Handle(&rc))
+	require.True(t, routingtest.Serve(&rc, alertmanager.NewSilenceAPI(s, labels.EmptyLabels)))
 	return rc.Response.StatusCode(), string(rc.Response.Body())
 }
 
@@ -99,7 +100,7 @@ func TestServerMatchesRegexSilences(t *testing.T) {
 		}
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI("/api/v1/silences")
-		api.Handle(&rc)
+		routingtest.Serve(&rc, api)
 		require.Contains(t, string(rc.Response.Body()), want, pattern)
 	}
 }
@@ -118,7 +119,7 @@ func TestSilencesAreListedIfTheyMatchTooManyAlerts(t *testing.T) {
 	}
 	var rc fasthttp.RequestCtx
 	rc.Request.SetRequestURI("/api/v1/silences")
-	api.Handle(&rc)
+	routingtest.Serve(&rc, api)
 	require.Less(t, len(rc.Response.Body()), 2000)
 	for _, want := range []string{`"id":"many"`, `"alerts":[{"pod":"web"}]`, `"alertsOmitted":true`} {
 		require.Contains(t, string(rc.Response.Body()), want)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -28,7 +29,7 @@ func TestSilenceMatchers(t *testing.T) {
 		rc.Request.Header.SetMethod(http.MethodPost)
 		rc.Request.SetRequestURI("/api/v1/silences")
 		rc.Request.SetBodyString(`{"matchers": [` + matchers + `], "duration": "1h", "createdBy": "ann", "comment": "c"}`)
-		require.True(t, api.Handle(&rc))
+		require.True(t, routingtest.Serve(&rc, api))
 		return rc.Response.StatusCode(), string(rc.Response.Body())
 	}
 	const (

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -49,7 +50,7 @@ func TestScopedSilences(t *testing.T) {
 		rc.Request.Header.SetMethod(method)
 		rc.Request.SetRequestURI("/api/v1/silences" + path)
 		rc.Request.SetBodyString(body)
-		require.True(t, api.Handle(&rc))
+		require.True(t, routingtest.Serve(&rc, api))
 		return rc.Response.StatusCode(), string(rc.Response.Body())
 	}
 	create := func(selector, labels string) (int, string) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/storage"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
 
@@ -25,6 +26,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/outbox"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
@@ -54,6 +56,8 @@ type world struct {
 	nodes  []*node
 	values map[string]float64
 	caller auth.Identity
+
+	external labels.Labels // the external labels of all nodes
 }
 
 // body is the part of a webhook message that the tests check.
@@ -62,15 +66,39 @@ type body struct {
 	Alerts   []outbox.Alert
 }
 
-// node is a service with its leadership.
+// node is a service and its Assignment.
 type node struct {
 	*Service
 	leads   atomic.Bool
 	changed chan struct{}
+	manager *rules.Manager // nil if the test has supplied Options.Manager
 }
 
-func (n *node) Leads() bool              { return n.leads.Load() }
+func (n *node) Grant() uint64 {
+	if n.leads.Load() {
+		return 1
+	}
+	return 0
+}
+
 func (n *node) Changed() <-chan struct{} { return n.changed }
+
+func (n *node) Close() {
+	n.Service.Close()
+	if n.manager != nil {
+		n.manager.Close()
+	}
+}
+
+// noSeries is a storage that can be neither read nor written. Subscriptions do not write series or restore their
+// state from them.
+type noSeries struct{}
+
+func (noSeries) Querier(int64, int64) (storage.Querier, error) { return nil, model.ErrUnavailable }
+
+func (noSeries) Append(context.Context, *model.Batch) (model.AppendResult, error) {
+	return model.AppendResult{}, model.ErrReadOnly
+}
 
 func (n *node) lead(is bool) {
 	n.leads.Store(is)
@@ -123,12 +151,22 @@ func (w *world) open(leads bool, change func(*Options)) *node {
 	n := &node{changed: make(chan struct{}, 1)}
 	n.leads.Store(leads)
 	log := slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	o := &Options{Store: w.store, Query: rules.EngineQuery(w.engine, "alerts"), Parser: w.engine.Parser(), Leadership: n, Logger: log, Audit: log,
+	o := &Options{Store: w.store, Query: rules.EngineQuery(w.engine, "alerts"), Parser: w.engine.Parser(), Assignment: n, Logger: log, Audit: log,
 		Webhook: webhook.Options{Resolver: w.net, Dialer: w.net, Logger: log, Random: func() float64 { return 0 }}}
 	if change != nil {
 		change(o)
 	}
+
 	var err error
+	if o.Manager == nil {
+		n.manager, err = rules.New(&rules.Options{Query: o.Query, Queryable: noSeries{}, Appender: noSeries{}, Logger: log,
+			ExternalLabels: func() labels.Labels { return w.external }})
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		o.Manager = n.manager
+	}
+
 	if n.Service, err = New(o); err != nil {
 		w.t.Fatal(err)
 	}
@@ -171,7 +209,7 @@ func (w *world) call(n *node, method, path, body string, headers ...string) (int
 		rc.Request.Header.Set(headers[i], headers[i+1])
 	}
 	rc.Request.SetBodyString(body)
-	if !n.Handle(rc) {
+	if !routingtest.Serve(rc, n) {
 		w.t.Fatalf("%s is not handled", path)
 	}
 	answer := string(rc.Response.Body())
@@ -237,9 +275,8 @@ func (w *world) expect(what string, got, want any) {
 
 func TestFiresAndResolves(t *testing.T) {
 	inBubble(t, func(w *world) {
-		n := w.open(true, func(o *Options) {
-			o.ExternalLabels = func() labels.Labels { return labels.FromStrings("cluster", "eu", "job", "other") }
-		})
+		w.external = labels.FromStrings("cluster", "eu", "job", "other")
+		n := w.open(true, nil)
 		id := w.subscribe(n, subscribe)
 		w.values = map[string]float64{"x": 5, "y": 5}
 		w.until(time.Minute)

@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/prometheus/storage"
-
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/server/rules"
@@ -49,7 +47,7 @@ func (s *Service) follow(ctx context.Context) {
 		if outdated {
 			var list []*rules.Subscription
 			tracked, list = s.loadAll(s.o.Store.Records(prefixAll), tracked)
-			s.manager.TrackSubscriptions(list)
+			s.o.Manager.TrackSubscriptions(list)
 		}
 		previous := grant
 		grant = s.o.Assignment.Grant()
@@ -83,7 +81,7 @@ func (s *Service) assign(records []model.Record) {
 	s.mu.Lock()
 	s.mu.assigned = byID
 	s.mu.Unlock()
-	s.manager.SetSubscriptions(list)
+	s.o.Manager.SetSubscriptions(list)
 	s.metrics.subscriptions.Set(float64(len(list)))
 }
 
@@ -162,21 +160,4 @@ func (s *Service) deleteOrphans(ctx context.Context) {
 			s.o.Logger.Warn("failed to delete the state of deleted webhooks", "err", err)
 		}
 	}
-}
-
-// newManager returns a rule manager for only subscriptions, which neither write series nor restore their state from them.
-func newManager(o *Options) (*rules.Manager, error) {
-	return rules.New(&rules.Options{Query: o.Query, Queryable: noSeries{}, Appender: noSeries{}, Sync: o.Sync,
-		ExternalLabels: o.ExternalLabels, Budget: o.Budget, Quotas: o.Quotas, Clock: o.Clock, Logger: o.Logger})
-}
-
-// noSeries is a storage that can be neither read nor written.
-type noSeries struct{}
-
-// Querier implements storage.Queryable.
-func (noSeries) Querier(int64, int64) (storage.Querier, error) { return nil, model.ErrUnavailable }
-
-// Append implements rules.Appender.
-func (noSeries) Append(context.Context, *model.Batch) (model.AppendResult, error) {
-	return model.AppendResult{}, model.ErrReadOnly
 }

@@ -29,7 +29,7 @@ func savedAccess(o *auth.Owner) (*auth.Access, error) {
 	return auth.NewAccess(o.Author.Team, s), err
 }
 
-func TestSubscriptionFollowsItsAuthorWithAuthorScope(t *testing.T) {
+func TestSubscriptionFollowsTheAccessOfItsTeam(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var access atomic.Pointer[auth.Authenticator]
 		rotations := 0
@@ -44,8 +44,7 @@ func TestSubscriptionFollowsItsAuthorWithAuthorScope(t *testing.T) {
 		w.caller = w.editor("ann", "shop", `{instance=~"x|y"}`)
 		reload(w.caller)
 		n := w.open(true, func(o *Options) {
-			//lint:ignore SA1019 the deprecated option must keep working
-			o.AuthorScope = func(a auth.Author) (*scope.Scope, bool) { return access.Load().ScopeOf(a) }
+			o.AccessOf = func(owner *auth.Owner) (*auth.Access, error) { return access.Load().AccessOf(owner) }
 		})
 		id := w.subscribe(n, subscribe)
 		require.Empty(w.t, w.store.Records(prefixSubscription), "earlier releases would evaluate it without its scope")
@@ -65,13 +64,12 @@ func TestSubscriptionFollowsItsAuthorWithAuthorScope(t *testing.T) {
 		w.expect("with a narrower scope", w.told(), told)
 		w.expect("state", w.show(n, id).State, "firing")
 
-		for i, lost := range []auth.Identity{w.editor("bob", "shop", ""), w.editor("ann", "bank", ""), {Name: "ann", Team: "shop", Role: auth.Read}} {
-			reload(lost)
-			w.values["x"] = 0
-			w.until(time.Duration(4+i) * time.Minute)
-			w.expect("while suspended", w.told(), told)
-			require.Contains(w.t, w.show(n, id).LastError, "suspended because its author")
-		}
+		reload(w.editor("ann", "bank", ""))
+		w.values["x"] = 0
+		w.until(6 * time.Minute)
+		w.expect("while suspended", w.told(), told)
+		require.Contains(w.t, w.show(n, id).LastError, "suspended because")
+
 		reload(w.caller)
 		w.until(7 * time.Minute)
 		w.expect("after access is restored", w.told(), append(told, "3: resolved x 11"))

@@ -13,17 +13,13 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/outbox"
-	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -38,73 +34,52 @@ type Assignment interface {
 	Changed() <-chan struct{}
 }
 
+// alwaysGranted is the Assignment of a standalone server.
+type alwaysGranted struct{}
+
+// Grant implements Assignment.
+func (alwaysGranted) Grant() uint64 { return 1 }
+
+// Changed implements Assignment.
+func (alwaysGranted) Changed() <-chan struct{} { return nil }
+
 // Options of a Service. Nil and zero values mean the defaults named here.
 type Options struct {
 	Store  Store           // required
 	Query  rules.QueryFunc // required
 	Parser parser.Parser   // required
-	// Manager evaluates the subscriptions, and must be closed after the Service. If it is nil, the Service starts its own, with
-	// the options Sync, Outages, ExternalLabels, Budget and Quotas, which have no other use.
+	// Manager evaluates the subscriptions, and must be closed after the Service. It is required.
 	Manager *rules.Manager
 	// Catalog, if set, has the stored rules whose webhook messages the Service also delivers.
-	Catalog *rules.Catalog
-	// Sync waits until this node sees all that was written before. Nil: it always does.
-	Sync       func(context.Context, model.Applied) error
+	Catalog    *rules.Catalog
 	Assignment Assignment // nil: always this node
-	// Leadership is an Assignment that does not report interruptions.
-	//
-	// Deprecated: Use Assignment.
-	Leadership rules.Leadership
 
-	// ExternalLabels are told with each alert that does not have them itself. Nil: none.
-	ExternalLabels func() labels.Labels
-	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it and AuthorScope are nil, the
-	// subscriptions of teams are suspended.
+	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it is nil, the subscriptions of teams
+	// are suspended.
 	AccessOf func(*auth.Owner) (*auth.Access, error)
 	// TeamDiffers is rules.Options.TeamDiffers. Nil means never.
 	TeamDiffers func(team string) bool
-	// Budget, if set, must be the budget of Query. The subscriptions of a team are then one of its ordinary clients.
-	Budget *budget.Budget
-	// Quotas, if set, enforces the limits of teams on their subscriptions.
-	Quotas *quota.Quotas
-	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials.
-	//
-	// Deprecated: Use AccessOf.
-	AuthorScope func(auth.Author) (*scope.Scope, bool)
 	// MaxSubscriptions limits their number per team or tenant. Default 1000.
 	MaxSubscriptions int
-	// MaxParallel has no effect.
-	//
-	// Deprecated: Subscriptions share the concurrency limits of their owner's rules.
-	MaxParallel   int
-	Webhook       webhook.Options       // Store and Targets are filled in
-	Clock         clock.Clock           // nil: the machine's
-	Logger, Audit *slog.Logger          // nil: discard
-	Registerer    prometheus.Registerer // nil: no metrics
+	Webhook          webhook.Options       // Store and Targets are filled in
+	Clock            clock.Clock           // nil: the machine's
+	Logger, Audit    *slog.Logger          // nil: discard
+	Registerer       prometheus.Registerer // nil: no metrics
 }
 
-// EnsureDefaults fills in what is zero.
+// EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
-	if o.Sync == nil {
-		o.Sync = func(context.Context, model.Applied) error { return nil }
-	}
 	if o.Assignment == nil {
-		o.Assignment = leadershipAssignment{o.Leadership}
-	}
-	if o.ExternalLabels == nil {
-		o.ExternalLabels = labels.EmptyLabels
+		o.Assignment = alwaysGranted{}
 	}
 	if o.AccessOf == nil {
-		o.AccessOf = auth.AccessByAuthor(o.AuthorScope)
+		o.AccessOf = (*auth.Authenticator)(nil).AccessOf
 	}
 	if o.TeamDiffers == nil {
 		o.TeamDiffers = func(string) bool { return false }
 	}
 	if o.MaxSubscriptions == 0 {
 		o.MaxSubscriptions = 1000
-	}
-	if o.MaxParallel == 0 {
-		o.MaxParallel = 4
 	}
 	if o.Clock == nil {
 		o.Clock = clock.Real{}
@@ -117,14 +92,14 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports every fault at once, each wrapping ErrBadOptions.
+// Validate reports all invalid options in one error that wraps ErrBadOptions.
 func (o *Options) Validate() error {
 	var errs []error
-	if o.Store == nil || o.Query == nil || o.Parser == nil {
-		errs = append(errs, fmt.Errorf("%w: Store, Query and Parser are required", ErrBadOptions))
+	if o.Store == nil || o.Query == nil || o.Parser == nil || o.Manager == nil {
+		errs = append(errs, fmt.Errorf("%w: Store, Query, Parser and Manager are required", ErrBadOptions))
 	}
-	if o.MaxSubscriptions < 0 || o.MaxParallel < 0 {
-		errs = append(errs, fmt.Errorf("%w: numeric options must not be negative", ErrBadOptions))
+	if o.MaxSubscriptions < 0 {
+		errs = append(errs, fmt.Errorf("%w: MaxSubscriptions must not be negative", ErrBadOptions))
 	}
 	return errors.Join(errs...)
 }
@@ -132,7 +107,6 @@ func (o *Options) Validate() error {
 // Service stores subscriptions, passes them to the rule manager, and delivers webhook messages.
 type Service struct {
 	o       Options
-	manager *rules.Manager
 	hooks   *webhook.Dispatcher
 	metrics *metrics
 	cancel  context.CancelFunc
@@ -163,12 +137,7 @@ func New(opts *Options) (*Service, error) {
 	if s.metrics, err = newMetrics(s.o.Registerer); err != nil {
 		return nil, err
 	}
-	s.manager = s.o.Manager
-	if s.manager == nil {
-		if s.manager, err = newManager(&s.o); err != nil {
-			return nil, err
-		}
-	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.done.Go(func() { s.follow(ctx) })
@@ -180,9 +149,6 @@ func New(opts *Options) (*Service, error) {
 func (s *Service) Close() error {
 	s.cancel()
 	s.done.Wait()
-	if s.o.Manager == nil {
-		return s.manager.Close()
-	}
 	return nil
 }
 

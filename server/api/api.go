@@ -40,8 +40,6 @@ type API struct {
 
 	openAPIOnce func() ([]byte, error) // generating the document allocates many times its size
 
-	deprecatedRoutes func() *routing.Table // see Handle
-
 	deletes deleteShares
 	watcher *socket.Watcher
 
@@ -56,7 +54,6 @@ func New(r model.Reader, q *query.Engine, opts *Options) *API {
 	a.base, a.stop = context.WithCancelCause(context.Background())
 	a.watcher = socket.NewWatcher(a.opts.WatchInterval)
 	a.openAPIOnce = sync.OnceValues(a.openAPIText)
-	a.deprecatedRoutes = sync.OnceValue(a.newDeprecatedTable)
 	return a
 }
 

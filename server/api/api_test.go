@@ -192,7 +192,7 @@ func TestClientLeaves(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		srv := &fasthttp.Server{MaxIdleWorkerDuration: 10 * time.Millisecond, Handler: func(rc *fasthttp.RequestCtx) { a.Handle(rc) }}
+		srv := &fasthttp.Server{MaxIdleWorkerDuration: 10 * time.Millisecond, Handler: func(rc *fasthttp.RequestCtx) { serve(rc, a) }}
 		served := make(chan error, 1)
 		go func() { served <- srv.Serve(ln) }()
 		conn, err := net.Dial("tcp", ln.Addr().String())
@@ -229,7 +229,7 @@ func TestTimeoutAndKill(t *testing.T) {
 	run := func(uri string) int {
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI(uri)
-		a.Handle(&rc)
+		serve(&rc, a)
 		return rc.Response.StatusCode()
 	}
 	if code := run("/api/v1/query?query=up&timeout=1ms"); code != http.StatusServiceUnavailable {

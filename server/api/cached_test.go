@@ -46,7 +46,7 @@ func TestCachedResponses(t *testing.T) {
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI("/api/v1/query_range?query=m&start=0&step=15&" + params)
 		rc.Request.Header.Set("Accept-Encoding", accept)
-		a.Handle(&rc)
+		serve(&rc, a)
 		require.Equal(t, fasthttp.StatusOK, rc.Response.StatusCode())
 		if accept == "" {
 			return string(rc.Response.Body())

@@ -22,12 +22,12 @@ func TestActiveQueryNamesItsToken(t *testing.T) {
 	rc.Request.SetRequestURI("/api/v1/query?query=up")
 	new(quota.Quotas).Attach(&rc, &quota.Caller{Name: "r1"})
 	done := make(chan bool)
-	go func() { done <- a.Handle(&rc) }()
+	go func() { done <- serve(&rc, a) }()
 	<-s.entered
 	active := e.Active()[0]
 	kill.Request.Header.SetMethod("POST")
 	kill.Request.SetRequestURI(fmt.Sprintf("/api/v1/admin/kill_query?id=%016x", active.ID))
-	a.Handle(&kill)
+	serve(&kill, a)
 	<-done
 	require.Equal(t, "r1", active.Client)
 }

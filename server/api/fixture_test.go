@@ -21,6 +21,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -43,7 +44,7 @@ func newFixture(t *testing.T, opts *api.Options) *fixture {
 	f.engine, f.api = e, api.New(f.store, e, opts)
 	ln := fasthttputil.NewInmemoryListener()
 	srv := &fasthttp.Server{MaxIdleWorkerDuration: 10 * time.Millisecond, Handler: func(rc *fasthttp.RequestCtx) {
-		if !f.api.Handle(rc) {
+		if !serve(rc, f.api) {
 			rc.NotFound()
 		}
 	}}
@@ -63,6 +64,11 @@ func newFixture(t *testing.T, opts *api.Options) *fixture {
 		}
 	})
 	return f
+}
+
+// serve passes a request to its handler, and reports whether the API declares its path.
+func serve(rc *fasthttp.RequestCtx, a *api.API) bool {
+	return routingtest.Serve(rc, a, a.NewWasteHandlers(nil, nil))
 }
 
 // fill loads a sample every 15 s from 1000 s to 1300 s into series of all kinds.

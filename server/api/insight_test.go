@@ -31,7 +31,7 @@ func TestActiveQueriesAndKill(t *testing.T) {
 		var rc fasthttp.RequestCtx
 		rc.Request.Header.SetMethod(method)
 		rc.Request.SetRequestURI("/api/v1/" + uri)
-		a.Handle(&rc)
+		serve(&rc, a)
 		return rc.Response.StatusCode(), string(rc.Response.Body())
 	}
 	ended := make(chan string)
@@ -176,7 +176,7 @@ func TestNoCache(t *testing.T) {
 	} {
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI("/api/v1/query_range?query=vector(1)&start=0&end=60&step=15&trace=1" + x.params)
-		a.Handle(&rc)
+		serve(&rc, a)
 		if body := string(rc.Response.Body()); !strings.Contains(body, x.want) {
 			t.Errorf("%q: %s, want %s", x.params, body, x.want)
 		}
@@ -206,7 +206,7 @@ func TestMetricUsageReportsSkippedSelectors(t *testing.T) {
 		s.clock.Advance(time.Hour)
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI("/api/v1/" + target)
-		a.Handle(&rc)
+		serve(&rc, a)
 		body = string(rc.Response.Body())
 	}
 	if !strings.Contains(body, `"since":"1970-01-01T02:00:00Z"`) {

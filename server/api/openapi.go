@@ -85,14 +85,11 @@ func describeRoutes(routes []Route) (paths map[string]object, schemas object, er
 func (a *API) openAPIText() ([]byte, error) {
 	routes := a.opts.Routes
 	if routes == nil {
-		routes = Routes()
+		routes = a.Routes()
 	}
 	paths, schemas, err := describeRoutes(routes)
 	if err != nil {
 		return nil, err
-	}
-	for name, v := range a.opts.Schemas {
-		schemas[name] = schemaOf(v)
 	}
 	var version string
 	if a.opts.Version.Version != "" {

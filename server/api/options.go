@@ -12,7 +12,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/model/relabel"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -95,68 +94,9 @@ type Options struct {
 	Logger *slog.Logger
 	// Clock tells the default evaluation time. Default the machine's.
 	Clock clock.Clock
-	// Routes are the routes that the OpenAPI document describes, usually from server.Server.Routes. Default: the
-	// result of the function Routes.
+	// Routes are the routes that the OpenAPI document describes, usually from server.Server.Routes. Default: those
+	// of API.Routes.
 	Routes []Route
-
-	// The remaining fields apply only to API.Handle. If one is nil, its routes report that the feature is disabled.
-
-	// Capacity returns the response of status/capacity.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	Capacity func() any
-	// Usage returns the usage of each tenant and team, with warnings.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	Usage func(context.Context) ([]Usage, []string)
-	// Waste provides metric costs and drops.
-	//
-	// Deprecated: Use API.NewWasteHandlers.
-	Waste Waste
-	// Cluster returns the response of cluster/status.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	Cluster func() any
-	// Hashes returns the response of admin/cluster/hash.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	Hashes func(context.Context) (any, error)
-	// Administer performs the action that the last segment of a path below admin/cluster names.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	Administer func(ctx context.Context, what string, param func(name string) string) (any, error)
-	// Splitter splits shards.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	Splitter Splitter
-	// Backup creates a backup with the given name.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	Backup func(ctx context.Context, name string) (any, error)
-	// TryRetention counts what retention rules would remove.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	TryRetention func(context.Context, *RetentionProposal) (*RetentionPreview, error)
-	// WriteRelabelConfigs returns the relabeling rules for the dry run.
-	//
-	// Deprecated: Use API.NewWasteHandlers.
-	WriteRelabelConfigs func() []*relabel.Config
-	// Recover lists corrupt blocks, or discards one.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	Recover func(ctx context.Context, block string, confirmed bool) (any, error)
-	// ReleaseObjects lets garbage collection delete the objects that it holds.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	ReleaseObjects func(context.Context) (any, error)
-	// KubernetesObjects returns the objects that this node watches.
-	//
-	// Deprecated: Declare the route in a server.Feature.
-	KubernetesObjects func() []KubernetesObject
-	// Schemas has a value of each named response type, for the OpenAPI document.
-	//
-	// Deprecated: Set Routes.
-	Schemas map[string]any
 }
 
 // Freshness is what a request asks of the data it reads.

@@ -38,7 +38,7 @@ func TestOverlappingSelectors(t *testing.T) {
 	for _, path := range []string{"/api/v1/series", "/api/v1/export", "/api/v1/label/i/values", "/federate"} {
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI(path + "?" + params.Encode())
-		a.Handle(&rc)
+		serve(&rc, a)
 		body := string(rc.Response.Body())
 		for i := range series {
 			if n := strings.Count(body, fmt.Sprintf(`"value%d"`, i)); n != 1 || rc.Response.StatusCode() != http.StatusOK {

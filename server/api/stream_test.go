@@ -69,7 +69,7 @@ func serveWithin(t *testing.T, a *api.API, b *budget.Budget, rc *fasthttp.Reques
 	ctx, _ := b.Hold(context.Background(), budget.Request{Client: "c", What: string(rc.Path())})
 	read := admission.Attach(ctx, rc)
 	t.Cleanup(func() { rc.Response.Reset(); rc.Request.Reset() })
-	if a.Handle(rc); rc.Response.IsBodyStream() {
+	if serve(rc, a); rc.Response.IsBodyStream() {
 		require.NoError(t, read.Send(rc))
 	} else {
 		require.NoError(t, read.Close())

@@ -21,6 +21,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/dash"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -95,7 +96,7 @@ func (f *fixture) do(method, path string, args ...string) (int, string) {
 	var rc fasthttp.RequestCtx
 	rc.Request.Header.SetMethod(method)
 	rc.Request.SetRequestURI(path + "?" + v.Encode())
-	if !f.d.Handle(&rc) {
+	if !routingtest.Serve(&rc, f.d) {
 		return 0, ""
 	}
 	return rc.Response.StatusCode(), string(rc.Response.Body())
@@ -393,7 +394,7 @@ func FuzzRequests(f *testing.F) {
 			path = dash.PathRealtime + "?metrics=" + url.QueryEscape(metric) + "&reduce=" + rest
 		}
 		rc.Request.SetRequestURI(path)
-		if !d.Handle(&rc) {
+		if !routingtest.Serve(&rc, d) {
 			return // a fragment or the like moved the path
 		}
 		isValid := json.Valid(rc.Response.Body()) || strings.HasPrefix(string(rc.Response.Header.ContentType()), "text/csv")
@@ -430,7 +431,7 @@ func TestSynced(t *testing.T) {
 		}
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI(dash.PathRealtime + "?metrics=up")
-		if !d.Handle(&rc) || rc.Response.StatusCode() != 200 || r.seen != "yes" {
+		if !routingtest.Serve(&rc, d) || rc.Response.StatusCode() != 200 || r.seen != "yes" {
 			t.Errorf("asked %v: %d %s, read with %v", asked, rc.Response.StatusCode(), rc.Response.Body(), r.seen)
 		}
 		if err := d.Close(); err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/dash"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -224,7 +225,7 @@ func TestCSV(t *testing.T) {
 		for range 2 { // the second time from the cache
 			var rc fasthttp.RequestCtx
 			rc.Request.SetRequestURI(dash.PathHistorical + "?agg=increase&granularity=1M&timezone=Asia/Tokyo&format=csv&" + params)
-			require.True(t, f.d.Handle(&rc))
+			require.True(t, routingtest.Serve(&rc, f.d))
 			require.Equal(t, "\ufeff"+want, string(rc.Response.Body()))
 			require.Equal(t, "text/csv; charset=utf-8", string(rc.Response.Header.ContentType()))
 			require.Equal(t, `"a \"shard\"\nis missing"`, string(rc.Response.Header.Peek(api.HeaderWarning)))

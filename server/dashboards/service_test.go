@@ -15,6 +15,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
@@ -79,7 +80,7 @@ func (f *fixture) request(code int, method, path, body string) *answer {
 	rc.Request.Header.SetMethod(method)
 	rc.Request.SetRequestURI(path)
 	rc.Request.SetBodyString(body)
-	if !f.s.Handle(&rc) {
+	if !routingtest.Serve(&rc, f.s) {
 		f.Fatalf("%s %s is not answered", method, path)
 	}
 	if rc.Response.StatusCode() != code {
@@ -127,7 +128,7 @@ func TestExport(t *testing.T) {
 	f.ask(200, "PUT", "/shop", "title: Shop\ntags: ["+strings.Repeat("x,", 30)+"y]\n")
 	var rc fasthttp.RequestCtx
 	rc.Request.SetRequestURI("/api/v1/dashboards/shop?format=grafana")
-	f.s.Handle(&rc)
+	routingtest.Serve(&rc, f.s)
 	warnings := rc.Response.Header.PeekAll("Warning")
 	if got := string(rc.Response.Body()); got != "shop: Shop" || len(warnings) != maxWarnings+1 || string(warnings[0]) != `299 - "\u00e9: x"` ||
 		!strings.Contains(string(warnings[maxWarnings]), "11 more") {
@@ -330,7 +331,7 @@ func TestPaths(t *testing.T) {
 	for _, path := range []string{"/api/v1/dashboardsx", "/api/v1/query", "/dashboards"} {
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI(path)
-		if f.s.Handle(&rc) {
+		if routingtest.Serve(&rc, f.s) {
 			t.Errorf("%s is answered", path)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -55,8 +56,8 @@ func send(h *Handler, uri, body string) (int, string) {
 	if uri == "/take" {
 		ctx.Request.Header.SetContentEncoding("gzip")
 		h.Take(ctx, func([]byte, func(*model.Batch) error) error { return nil })
-	} else if !h.Texts().Handle(ctx) {
-		h.Handle(ctx)
+	} else {
+		routingtest.Serve(ctx, h)
 	}
 	return ctx.Response.StatusCode(), string(ctx.Response.Body())
 }

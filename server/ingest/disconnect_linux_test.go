@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 )
 
 func TestDisconnectStopsParsing(t *testing.T) {
@@ -31,7 +33,7 @@ func TestDisconnectStopsParsing(t *testing.T) {
 	ctx.Request.Header.SetMethod("POST")
 	ctx.Request.SetRequestURI("/write")
 	ctx.Request.SetBodyString(numbered(3*batchSamples, "m value=%d\n"))
-	newHandler(t, s, nil).Texts().Handle(ctx)
+	routingtest.Serve(ctx, newHandler(t, s, nil))
 	require.Equal(t, 503, ctx.Response.StatusCode())
 	require.Equal(t, 1, batches)
 }

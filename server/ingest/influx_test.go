@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -24,7 +25,7 @@ func call(t *testing.T, h *Handler, request, body string, headers ...string) *fa
 	for i := 0; i < len(headers); i += 2 {
 		ctx.Request.Header.Set(headers[i], headers[i+1])
 	}
-	require.True(t, h.Texts().Handle(ctx), request)
+	require.True(t, routingtest.Serve(ctx, h), request)
 	return &ctx.Response
 }
 

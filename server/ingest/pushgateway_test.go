@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -51,7 +52,7 @@ func TestPushTimeOutsideScope(t *testing.T) {
 		ctx.Request.SetRequestURI("/metrics/job/a")
 		ctx.Request.SetBodyString(body)
 		ctx.SetUserValue(scope.Key{}, names)
-		require.True(t, newHandler(t, s, nil).Texts().Handle(ctx))
+		require.True(t, routingtest.Serve(ctx, newHandler(t, s, nil)))
 		require.Equal(t, code, ctx.Response.StatusCode(), "%q: %s", body, ctx.Response.Body())
 	}
 	require.Equal(t, []string{`{__name__="shop_m", job="a"}`}, s.series())

@@ -14,11 +14,7 @@ var definitions string
 
 // Routes returns the routes of remote write and of the text formats. See [server.Feature].
 func (h *Handler) Routes() []routing.Route {
-	return append(h.remoteWriteRoutes(), h.textRoutes()...)
-}
-
-func (h *Handler) textRoutes() []routing.Route {
-	return slices.Concat(h.importRoutes(), h.influxRoutes(), h.pushRoutes())
+	return slices.Concat(h.remoteWriteRoutes(), h.importRoutes(), h.influxRoutes(), h.pushRoutes())
 }
 
 // declare completes routes with the fields that all writes share.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -79,7 +80,7 @@ func TestTexts(t *testing.T) {
 		ctx.Request.SetRequestURI(c.path)
 		ctx.Request.Header.SetContentEncoding(c.encoding)
 		ctx.Request.SetBodyString(c.body)
-		if !h.Texts().Handle(ctx) {
+		if !routingtest.Serve(ctx, h) {
 			t.Fatalf("%s is not known", c.path)
 		}
 		got := ""
@@ -88,13 +89,6 @@ func TestTexts(t *testing.T) {
 		}
 		if code := ctx.Response.StatusCode(); code != c.code || got != c.want || !strings.Contains(string(ctx.Response.Body()), c.says) || c.at != 0 && s.got.T[0] != c.at {
 			t.Errorf("%s %s: got %d %s, stored %s at %v", c.path, c.body, code, ctx.Response.Body(), got, s.got.T)
-		}
-	}
-	for _, path := range []string{"/api/v1/other", "/query"} {
-		ctx := &fasthttp.RequestCtx{}
-		ctx.Request.SetRequestURI(path)
-		if (&Texts{}).Handle(ctx) {
-			t.Errorf("GET %s is taken", path)
 		}
 	}
 }

@@ -1,5 +1,3 @@
-//lint:file-ignore SA1019 These tests also cover the deprecated way to mount handlers.
-
 package live
 
 import (
@@ -31,11 +29,6 @@ import (
 	"github.com/strandline-db/strandline/server/live/frame"
 )
 
-// noIngest takes no writes.
-type noIngest struct{}
-
-func (noIngest) Handle(*fasthttp.RequestCtx) {}
-
 // certificate makes one for this machine, and the pool that trusts it.
 func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
@@ -60,12 +53,15 @@ func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 // guarded is a server with access rules over f, without TLS, which stops with the test.
 func (f *fixture) guarded(o *server.Options) (s *server.Server, addr string) {
 	f.t.Helper()
+	o.Features = []server.Feature{f.Server}
 	s, err := server.New(o)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	f.opts.Access = s.Access
-	s.Mount(noIngest{}, f.Server)
+	if err := s.MountFeatures(nil); err != nil {
+		f.t.Fatal(err)
+	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		f.t.Fatal(err)
@@ -235,11 +231,14 @@ func TestRolesOverTLS(t *testing.T) {
 	a := rules(t, map[string]auth.Role{"s3cret-read": auth.Read, "s3cret-write": auth.Write})
 	cert, pool := certificate(t)
 	var audit lockedBuffer
-	s, err := server.New(&server.Options{Auth: a, TLS: &tls.Config{Certificates: []tls.Certificate{cert}}, Audit: slog.New(slog.NewTextHandler(&audit, nil))})
+	s, err := server.New(&server.Options{Features: []server.Feature{f.Server}, Auth: a,
+		TLS: &tls.Config{Certificates: []tls.Certificate{cert}}, Audit: slog.New(slog.NewTextHandler(&audit, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Mount(noIngest{}, f.Server)
+	if err := s.MountFeatures(nil); err != nil {
+		t.Fatal(err)
+	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -65,7 +66,7 @@ func newNode(t *testing.T, o *Options, store *querytest.Store) *fixture {
 	}
 	f.addr = ln.Addr().String()
 	hs := &fasthttp.Server{KeepHijackedConns: true, ReadBufferSize: 16 << 10, ReadTimeout: patience, Handler: func(rc *fasthttp.RequestCtx) {
-		if !f.Handle(rc) {
+		if !routingtest.Serve(rc, f) {
 			rc.SetStatusCode(fasthttp.StatusNotFound)
 		}
 	}}

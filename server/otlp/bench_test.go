@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -30,7 +31,7 @@ func repeatedRequest(t testing.TB, kind string, body []byte) func() {
 	h, ctx := New(in, nil), jsonRequest("", body)
 	ctx.Request.Header.SetContentType(kind)
 	return func() {
-		h.Handle(ctx)
+		routingtest.Serve(ctx, h)
 		require.Equal(t, 200, ctx.Response.StatusCode())
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
@@ -130,7 +131,7 @@ func newComparison(t testing.TB) *comparison {
 func (c *comparison) send(t *testing.T, kind string, body []byte) (lines []string, complete bool) {
 	ctx := jsonRequest("", body)
 	ctx.Request.Header.SetContentType(kind)
-	c.handler.Handle(ctx)
+	routingtest.Serve(ctx, c.handler)
 	require.Contains(t, []int{200, 400, 413}, ctx.Response.StatusCode())
 	complete = ctx.Response.StatusCode() == 200 && !bytes.Contains(ctx.Response.Body(), []byte("data points were rejected"))
 	return c.got.take(), complete

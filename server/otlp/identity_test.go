@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/config"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -104,7 +105,7 @@ func TestUnknownIdentityIsRetried(t *testing.T) {
 	h := New(in, nil)
 	h.ConfigureWithIdentity(config.DefaultOTLPConfig, func(context.Context) (bool, error) { return false, model.ErrOverloaded })
 	ctx := jsonRequest("", []byte(fromResource("host.name=a", 0)))
-	h.Handle(ctx)
+	routingtest.Serve(ctx, h)
 	require.Equal(t, 503, ctx.Response.StatusCode())
 	require.Empty(t, dump(t, s))
 }

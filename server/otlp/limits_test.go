@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -116,7 +117,7 @@ func TestReservationCoversMemory(t *testing.T) {
 		h, ctx := New(in, nil), jsonRequest("", []byte(body))
 		runtime.GC() // Emptying a sync.Pool takes two cycles.
 		before = inUse()
-		h.Handle(ctx)
+		routingtest.Serve(ctx, h)
 		require.Equal(t, 200, ctx.Response.StatusCode(), "%s: %s", name, ctx.Response.Body())
 		require.Greater(t, used, int64(n), name)
 		require.GreaterOrEqual(t, reserved, used, name)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 	seriesscope "github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/shard/model/temporality"
@@ -41,7 +42,7 @@ func fromOtherResource(metrics ...string) string {
 func (h *Handler) export(t *testing.T, body string) (rejected int64, message string) {
 	t.Helper()
 	ctx := jsonRequest("", []byte(body))
-	h.Handle(ctx)
+	routingtest.Serve(ctx, h)
 	partial := partialSuccess(t, typeJSON, ctx)
 	return partial.RejectedDataPoints(), partial.ErrorMessage()
 }
@@ -170,7 +171,7 @@ func TestDeltasOfTenantsAreAdded(t *testing.T) {
 		ctx := jsonRequest("", []byte(request(deltas("d", "sum", c.points...))))
 		ctx.URI().SetQueryString(c.params)
 		ctx.SetUserValue(seriesscope.Key{}, tenant)
-		New(in, nil).Handle(ctx)
+		routingtest.Serve(ctx, New(in, nil))
 		require.Empty(t, partialSuccess(t, typeJSON, ctx).ErrorMessage(), name)
 		var got []float64
 		stored(t, s, func(_ string, x model.BatchSeries, b *model.Batch) { got = append(got, b.V[x.From:x.To]...) })

@@ -22,6 +22,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -81,7 +82,7 @@ func ours(t *testing.T, kind string, body []byte, packed bool) (*fasthttp.Reques
 		body = b.Bytes()
 	}
 	ctx.Request.SetBody(body)
-	if !New(in, []string{"service.name"}).Handle(ctx) {
+	if !routingtest.Serve(ctx, New(in, []string{"service.name"})) {
 		t.Fatal("the path is not known")
 	}
 	return ctx, s
@@ -154,7 +155,7 @@ func TestReasonIsStatus(t *testing.T) {
 		ctx.Request.Header.SetContentType(kind)
 		ctx.Request.Header.SetContentEncoding("gzip")
 		ctx.Request.SetBody(fasthttp.AppendGzipBytes(nil, []byte(export))[:100])
-		New(in, nil).Handle(&ctx)
+		routingtest.Serve(&ctx, New(in, nil))
 		var s status.Status
 		if err := unmarshal(ctx.Response.Body(), &s); err != nil || ctx.Response.StatusCode() != 400 || s.Message != "malformed request: gzip: unexpected EOF" {
 			t.Errorf("%s: %d %q %v", kind, ctx.Response.StatusCode(), ctx.Response.Body(), err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/internal/otlphttp"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -123,7 +124,7 @@ func TestStorageFailuresAreRetryable(t *testing.T) {
 		in, err := ingest.New(appendFunc(func(*model.Batch) error { return failure }), nil)
 		require.NoError(t, err)
 		ctx := jsonRequest("", []byte(request(gauge(validPoint))))
-		New(in, nil).Handle(ctx)
+		routingtest.Serve(ctx, New(in, nil))
 		require.Equal(t, 503, ctx.Response.StatusCode(), failure)
 		require.NotEmpty(t, ctx.Response.Header.Peek("Retry-After"), failure)
 		require.Contains(t, string(ctx.Response.Body()), failure.Error())
@@ -159,7 +160,7 @@ func TestRejectedSeriesCountAsPoints(t *testing.T) {
 	ctx.Request.Header.SetContentType(typeJSON)
 	ctx.Request.SetBodyString(request(gauge(validPoint), `{"name":"h","histogram":{"aggregationTemporality":2,"dataPoints":[
 		{"timeUnixNano":"1700000000000000000","count":"3","sum":4,"bucketCounts":["1","2"],"explicitBounds":[1]}]}}`))
-	New(in, nil).Handle(ctx)
+	routingtest.Serve(ctx, New(in, nil))
 	partial := partialSuccess(t, typeJSON, ctx)
 	require.EqualValues(t, 1, partial.RejectedDataPoints())
 	require.Contains(t, partial.ErrorMessage(), model.ErrSeriesLimit.Error())

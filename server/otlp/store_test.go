@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 )
 
 func newIngest(t *testing.T, o *ingest.Options) (*ingest.Handler, *querytest.Store) {
@@ -59,7 +60,7 @@ func TestZstd(t *testing.T) {
 	} {
 		in, s := newIngest(t, &ingest.Options{MaxBodyBytes: 1 << 20})
 		ctx := jsonRequest("zstd", c.body)
-		New(in, []string{"service.name"}).Handle(ctx)
+		routingtest.Serve(ctx, New(in, []string{"service.name"}))
 		require.Equal(t, c.code, ctx.Response.StatusCode(), "%s: %s", name, ctx.Response.Body())
 		require.Contains(t, string(ctx.Response.Body()), c.message, name)
 		if c.code == 200 {
@@ -83,13 +84,13 @@ func TestGzip(t *testing.T) {
 		"empty member":  fasthttp.AppendGzipBytes(bytes.Clone(valid), nil),
 	} {
 		in, s := newIngest(t, nil)
-		New(in, []string{"service.name"}).Handle(jsonRequest("gzip", body))
+		routingtest.Serve(jsonRequest("gzip", body), New(in, []string{"service.name"}))
 		require.Equal(t, dump(t, want), dump(t, s), name)
 	}
 	valid[len(valid)-5]++
 	in, _ := newIngest(t, nil)
 	ctx := jsonRequest("gzip", valid)
-	New(in, nil).Handle(ctx)
+	routingtest.Serve(ctx, New(in, nil))
 	require.Equal(t, 400, ctx.Response.StatusCode(), "a wrong checksum")
 }
 
@@ -98,7 +99,7 @@ func TestPartialSuccessIsLoggedAndCounted(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	in, _ := newIngest(t, &ingest.Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), Registerer: reg})
 	ctx := jsonRequest("", []byte(request(gauge(`{"asInt":"2"}`, `{"asInt":"3"}`, validPoint))))
-	New(in, nil).Handle(ctx)
+	routingtest.Serve(ctx, New(in, nil))
 	require.EqualValues(t, 2, partialSuccess(t, typeJSON, ctx).RejectedDataPoints())
 	require.Equal(t, 1, strings.Count(log.String(), "no timestamp"), log.String())
 	require.NoError(t, testutil.GatherAndCompare(reg, strings.NewReader(`
@@ -133,8 +134,8 @@ func TestDecompressedBodiesAreReusedSafely(t *testing.T) {
 	for i := range 4 {
 		document := strings.ReplaceAll(export, "shop", strings.Repeat("x", i+1))
 		body := []byte(strings.Repeat(" ", 100_000-100*i) + document)
-		New(plain, nil).Handle(jsonRequest("", body))
-		New(compressed, nil).Handle(jsonRequest("gzip", fasthttp.AppendGzipBytes(nil, body)))
+		routingtest.Serve(jsonRequest("", body), New(plain, nil))
+		routingtest.Serve(jsonRequest("gzip", fasthttp.AppendGzipBytes(nil, body)), New(compressed, nil))
 	}
 	require.Contains(t, dump(t, got), "xxxx")
 	require.Equal(t, dump(t, want), dump(t, got))

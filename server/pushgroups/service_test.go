@@ -26,6 +26,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/pushgroups"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/metaowner"
@@ -127,7 +128,7 @@ func (f *fixture) sendAs(by sender, request, body string, headers ...string) (st
 	}
 	rc.SetUserValue(auth.IdentityKey{}, id)
 
-	require.True(f.t, routing.Handle(rc, f.ingest.Routes()), request)
+	require.True(f.t, routingtest.Serve(rc, f.ingest), request)
 	return rc.Response.StatusCode(), string(rc.Response.Body())
 }
 

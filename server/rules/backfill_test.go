@@ -22,7 +22,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
@@ -53,7 +53,13 @@ func newHistory(t *testing.T, file string, o *query.Options) *history {
 	h.engine, err = query.New(h.data, o)
 	require.NoError(t, err)
 	m, err := New(&Options{Queryable: h.engine.Queryable(), Appender: h, Budget: h.engine.Options().Budget,
-		AccessOf: auth.AccessByAuthor(func(auth.Author) (*scope.Scope, bool) { return h.scope, true }),
+		AccessOf: func(o *auth.Owner) (*auth.Access, error) {
+			if o == nil {
+				return &auth.Access{}, nil
+			}
+			saved, err := scope.FromString(o.Scope)
+			return auth.NewAccess(o.Author.Team, saved.Narrow(h.scope)), err
+		},
 		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
 			if q := h.liveQuery.Load(); q != nil {
 				return (*q)(ctx, expr, t)
@@ -142,7 +148,7 @@ func (h *history) call(s *scope.Scope, method, path string, body any, status int
 	if h.caller != nil {
 		rc.SetUserValue(auth.IdentityKey{}, *h.caller)
 	}
-	require.True(h.t, routing.Handle(&rc, h.Routes()))
+	require.True(h.t, routingtest.Serve(&rc, h))
 	require.Equal(h.t, status, rc.Response.StatusCode(), "%s", rc.Response.Body())
 	var res struct{ Data Backfill }
 	require.NoError(h.t, json.Unmarshal(rc.Response.Body(), &res))
@@ -313,7 +319,7 @@ func (h *history) storeRules(rules string) {
 	rc.Request.Header.SetMethod("POST")
 	rc.Request.SetRequestURI("/api/v1/rule_groups?namespace=ns")
 	rc.Request.SetBodyString("{name: g, rules: " + rules + "}")
-	require.True(h.t, routing.Handle(rc, Ruler{h.catalog}.Routes()))
+	require.True(h.t, routingtest.Serve(rc, Ruler{h.catalog}))
 	require.Equal(h.t, fasthttp.StatusAccepted, rc.Response.StatusCode(), string(rc.Response.Body()))
 }
 

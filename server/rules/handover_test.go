@@ -22,7 +22,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/httpjson"
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -569,7 +569,7 @@ func TestAPIMergesNodes(t *testing.T) {
 		get := func(node int, uri string) (summary []string) {
 			var rc fasthttp.RequestCtx
 			rc.Request.SetRequestURI(uri)
-			require.True(p.t, routing.Handle(&rc, c.nodes[node].api.Routes()))
+			require.True(p.t, routingtest.Serve(&rc, c.nodes[node].api))
 			var res struct {
 				Warnings []string
 				Data     struct {
@@ -627,7 +627,7 @@ func TestEqualRequestsShareTheirWork(t *testing.T) {
 						assert.NoError(p.t, err)
 						rc.SetUserValue(scope.Key{}, s)
 					}
-					routing.Handle(&rc, c.nodes[1].api.Routes())
+					routingtest.Serve(&rc, c.nodes[1].api)
 					assert.Equal(p.t, r.alerts, strings.Count(string(rc.Response.Body()), `"activeAt"`), r)
 				})
 			}

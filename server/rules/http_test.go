@@ -22,7 +22,7 @@ import (
 	v1 "github.com/prometheus/prometheus/web/api/v1"
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 )
 
 // retriever shows upstream's groups to upstream's API.
@@ -97,7 +97,7 @@ func compareAPIs(t *testing.T, o *ours, theirs http.Handler) {
 		path = strings.Replace(path, "TOKEN", token, 1)
 		rc := &fasthttp.RequestCtx{}
 		rc.Request.SetRequestURI("/api/v1/" + path)
-		if !routing.Handle(rc, api.Routes()) {
+		if !routingtest.Serve(rc, api) {
 			t.Fatalf("%s is not handled", path)
 		}
 		rec := httptest.NewRecorder()

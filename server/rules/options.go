@@ -141,7 +141,7 @@ func (o *Options) EnsureDefaults() {
 		o.ExternalLabels = labels.EmptyLabels
 	}
 	if o.AccessOf == nil {
-		o.AccessOf = auth.AccessByAuthor(nil)
+		o.AccessOf = (*auth.Authenticator)(nil).AccessOf
 	}
 	if o.TeamDiffers == nil {
 		o.TeamDiffers = func(string) bool { return false }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -33,7 +33,7 @@ func TestScopeSeesOnlyItsRulesAndAlerts(t *testing.T) {
 			rc.SetUserValue(scope.Key{}, s)
 			rc.Request.SetRequestURI(uri)
 			for range 2 { // as when the server restarts a request
-				require.True(p.t, routing.Handle(&rc, c.nodes[node].api.Routes()))
+				require.True(p.t, routingtest.Serve(&rc, c.nodes[node].api))
 			}
 			require.NotRegexp(p.t, "(?i)secret|other", string(rc.Response.Body()))
 			var res struct {
@@ -86,7 +86,7 @@ func TestScopedClientGetsStandbyWarning(t *testing.T) {
 		var rc fasthttp.RequestCtx
 		rc.SetUserValue(scope.Key{}, s)
 		rc.Request.SetRequestURI("/api/v1/alerts")
-		require.True(p.t, routing.Handle(&rc, a.Routes()))
+		require.True(p.t, routingtest.Serve(&rc, a))
 		require.Contains(p.t, string(rc.Response.Body()), a.NotEvaluated)
 	})
 }

@@ -19,7 +19,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/admission"
 	"github.com/strandline-db/strandline/server/internal/fair"
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -81,7 +81,7 @@ func TestStateIsLimited(t *testing.T) {
 			var rc fasthttp.RequestCtx
 			rc.Request.SetRequestURI("/api/v1/" + uri)
 			admission.Attach(ctx, &rc)
-			routing.Handle(&rc, NewAPI(m, parser.NewParser(parser.Options{}), nil).Routes())
+			routingtest.Serve(&rc, NewAPI(m, parser.NewParser(parser.Options{}), nil))
 			require.Equal(t, status, rc.Response.StatusCode(), uri)
 			read.Close()
 		}
@@ -254,7 +254,7 @@ func TestListingDoesNotFailWithAnotherRequest(t *testing.T) {
 				var rc fasthttp.RequestCtx
 				rc.Request.SetRequestURI("/api/v1/alerts")
 				admission.Attach(ctx, &rc)
-				routing.Handle(&rc, a.Routes())
+				routingtest.Serve(&rc, a)
 				statuses <- fmt.Sprint(client, " ", rc.Response.StatusCode())
 			}()
 			synctest.Wait()

@@ -20,7 +20,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/outbox"
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/rules/internal/document"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
@@ -59,7 +59,7 @@ func (f *rulerFixture) call(status int, method, uri, body string) string {
 	rc.Request.Header.SetMethod(method)
 	rc.Request.SetRequestURI(uri)
 	rc.Request.SetBodyString(body)
-	require.True(f.t, routing.Handle(rc, append(Ruler{f.catalog}.Routes(), NewAPI(f.m, f.engine.Parser(), nil).Routes()...)))
+	require.True(f.t, routingtest.Serve(rc, Ruler{f.catalog}, NewAPI(f.m, f.engine.Parser(), nil)))
 	response := string(rc.Response.Body())
 	require.Equal(f.t, status, rc.Response.StatusCode(), response)
 	require.NotContains(f.t, response, "T0KEN")

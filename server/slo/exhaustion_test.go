@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/slo"
 )
 
@@ -167,7 +168,7 @@ func TestPreviewOfAnErrorRatioHasAnEstimate(t *testing.T) {
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI("/api/v1/slo_preview")
 		rc.QueryArgs().SetBytesV("definition", definition)
-		require.True(t, f.api.Handle(&rc))
+		require.True(t, routingtest.Serve(&rc, f.api))
 
 		var res struct{ Data slo.Status }
 		require.NoError(t, json.Unmarshal(rc.Response.Body(), &res))

@@ -11,6 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -41,7 +42,7 @@ func TestStatusAndPreviewReportShortHistory(t *testing.T) {
 	var rc fasthttp.RequestCtx
 	rc.Request.SetRequestURI("/api/v1/slo_preview")
 	rc.QueryArgs().Set("definition", `{"target":99.9,"good":"typo_total","total":"requests_total"}`)
-	require.True(t, f.api.Handle(&rc))
+	require.True(t, routingtest.Serve(&rc, f.api))
 	var res struct{ Data slo.Status }
 	require.NoError(t, json.Unmarshal(rc.Response.Body(), &res))
 	require.NotNil(t, res.Data.Coverage, "%s", rc.Response.Body())

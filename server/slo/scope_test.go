@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -32,7 +33,7 @@ func TestScopeSeesOnlyItsSLOs(t *testing.T) {
 		var rc fasthttp.RequestCtx
 		rc.SetUserValue(scope.Key{}, s)
 		rc.Request.SetRequestURI(slo.Path)
-		require.True(t, f.api.Handle(&rc))
+		require.True(t, routingtest.Serve(&rc, f.api))
 		var res struct {
 			Data struct{ Objectives []slo.Status }
 		}

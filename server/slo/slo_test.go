@@ -20,6 +20,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/slo"
 	sample "github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -147,7 +148,7 @@ func (f *fixture) status(t *testing.T) []slo.Status {
 		Status string
 		Data   struct{ Objectives []slo.Status }
 	}
-	if !f.api.Handle(&rc) || rc.Response.StatusCode() != 200 {
+	if !routingtest.Serve(&rc, f.api) || rc.Response.StatusCode() != 200 {
 		t.Fatalf("%d %s", rc.Response.StatusCode(), rc.Response.Body())
 	}
 	if err := json.Unmarshal(rc.Response.Body(), &a); err != nil || a.Status != "success" {
@@ -385,7 +386,7 @@ func TestHTTP(t *testing.T) {
 		var rc fasthttp.RequestCtx
 		rc.Request.Header.SetMethod(method)
 		rc.Request.SetRequestURI(path)
-		return f.api.Handle(&rc), rc.Response.StatusCode(), string(rc.Response.Body())
+		return routingtest.Serve(&rc, f.api), rc.Response.StatusCode(), string(rc.Response.Body())
 	}
 	if ok, _, _ := do("GET", "/api/v1/slos"); ok {
 		t.Error("answers another path")

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
@@ -53,7 +54,7 @@ func TestWarningAboutLowTarget(t *testing.T) {
 				rc.Request.Header.SetMethod(r.method)
 				rc.Request.SetRequestURI(r.uri)
 				rc.Request.SetBodyString(definition)
-				require.True(t, f.api.Handle(&rc))
+				require.True(t, routingtest.Serve(&rc, f.api))
 				response := string(rc.Response.Body())
 				require.Equal(t, 200, rc.Response.StatusCode(), response)
 				require.Equal(t, want != "", strings.Contains(response, "warnings"), response)
@@ -158,7 +159,7 @@ func TestWebhookOfStoredSLO(t *testing.T) {
 		rc.Request.Header.SetMethod("PUT")
 		rc.Request.SetRequestURI("/api/v1/slo/a")
 		rc.Request.SetBodyString(`{"target":99,"good":"a","total":"b"` + webhook + `}`)
-		require.True(t, f.api.Handle(&rc))
+		require.True(t, routingtest.Serve(&rc, f.api))
 		return rc.Response.StatusCode(), string(rc.Response.Body())
 	}
 	stored := func() *rules.Document { return catalog.Documents(slo.Kind().Name)[0] }

@@ -109,7 +109,7 @@ func Licences() ([]byte, error) { return dist.ReadFile("dist/licences.txt") }
 
 // Handle answers a GET or HEAD if its path is the page's, and reports whether it is.
 func (p *Page) Handle(ctx *fasthttp.RequestCtx) bool {
-	if redirectManualAlias(ctx) || redirectGrafanaLink(ctx) {
+	if redirectGrafanaLink(ctx) {
 		return true
 	}
 	h := &ctx.Response.Header

@@ -1,6 +1,8 @@
 package app
 
 import (
+	"cmp"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -65,24 +67,36 @@ func TestChangesRequireAProtectedRole(t *testing.T) {
 	}
 }
 
-// TestFeaturesKeepReleasedRoutes compares the declarations with the table that programs built on a release rely on.
-func TestFeaturesKeepReleasedRoutes(t *testing.T) {
-	type access struct {
-		role                       auth.Role
-		group                      string
-		admission                  api.Admission
-		scoped, rawBody, readsData bool
+// TestRouteAccess compares the access rules of every route with a list, so that none changes unnoticed.
+func TestRouteAccess(t *testing.T) {
+	admissions := map[api.Admission]string{
+		api.Queued: "queued", api.QueuedByHandler: "queued-by-handler", api.Unqueued: "unqueued", api.QueuedSeparately: "queued-separately",
 	}
-	accessOf := func(r *api.Route) access {
-		return access{r.Role, r.Group, r.Admission, r.Scoped, r.HasRawBody(), r.ReadsData}
+
+	var lines []string
+	for _, r := range allRoutes(t) {
+		fields := []string{r.Path, cmp.Or(strings.Join(r.Methods, ","), "other"), string(r.Role), r.Group, admissions[r.Admission]}
+		if r.Scoped {
+			fields = append(fields, "scoped")
+		}
+		if r.HasRawBody() {
+			fields = append(fields, "raw-body")
+		}
+		if r.ReadsData {
+			fields = append(fields, "reads-data")
+		}
+		lines = append(lines, strings.Join(fields, " ")+"\n")
 	}
-	routes := allRoutes(t)
-	//lint:ignore SA1019 The deprecated table is the reference.
-	for _, released := range api.Routes() {
-		i := slices.IndexFunc(routes, func(r api.Route) bool { return r.Path == released.Path && slices.Equal(r.Methods, released.Methods) })
-		require.GreaterOrEqual(t, i, 0, "no feature declares %v %s", released.Methods, released.Path)
-		require.Equal(t, accessOf(&released), accessOf(&routes[i]), "access rules of %v %s", released.Methods, released.Path)
+	slices.Sort(lines)
+	got := "# Path, methods, role, route label of the metrics, admission and flags.\n" + strings.Join(lines, "")
+
+	const file = "testdata/route-access.txt"
+	if *rewrite {
+		require.NoError(t, os.WriteFile(file, []byte(got), 0o644))
 	}
+	want, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, string(want), got, "if the change is intended, run: go test ./cmd/strandline/app -run TestRouteAccess -rewrite")
 }
 
 func TestEveryParameterIsDescribed(t *testing.T) {

@@ -255,13 +255,13 @@ func TestPageBrowse(t *testing.T) {
 	}
 }
 
-// TestPageManualFormerLink follows the runbook link of an earlier release, from outside and from within the web UI.
+// TestPageRunbookLink follows the runbook link of an alert, from outside and from within the web UI.
 //
 //tier:browser
-func TestPageManualFormerLink(t *testing.T) {
+func TestPageRunbookLink(t *testing.T) {
 	t.Parallel()
 	s := servePage(t, t.TempDir())
-	link := s.base + "/manual?page=kubernetes-alerts&at=jobfailed"
+	link := s.base + "/manual?page=runbooks&at=jobfailed"
 	const arrived = `location.search === '?page=runbooks&at=jobfailed' && document.getElementById('jobfailed') !== null` +
 		` && document.querySelector('.manual [aria-label=Repair] [aria-current=page]') !== null`
 	p := newTab(t)

@@ -7,8 +7,6 @@ package manual
 import (
 	"embed"
 	"strings"
-
-	"github.com/strandline-db/strandline/server/web"
 )
 
 // The pattern omits README.md, which is the table of contents for readers of the repository.
@@ -26,6 +24,5 @@ func Names() []string {
 	return names
 }
 
-// Page returns the Markdown text of a page. For the name of a former page, it returns the page that
-// has its contents now. It fails for any other name.
-func Page(name string) ([]byte, error) { return pages.ReadFile(web.ManualPage(name) + ".md") }
+// Page returns the Markdown text of a page. It fails for an unknown name.
+func Page(name string) ([]byte, error) { return pages.ReadFile(name + ".md") }

@@ -4,23 +4,11 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/prometheus/prometheus/model/histogram"
 
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
-
-// NeedHistograms reports whether a request should be repeated with Request.Histograms: a node requires
-// that, and no response shows that a node lacks support for it.
-//
-// Deprecated: The query engine always sets Request.Histograms.
-func NeedHistograms(answers []*Answer) bool {
-	has := func(reason string) bool {
-		return slices.ContainsFunc(answers, func(a *Answer) bool { return strings.HasSuffix(a.Unfit, reason) })
-	}
-	return has(unfitVersion) && !has(unfitHistograms)
-}
 
 // AddHistogram adds a copy of the native histogram that a series has at a step.
 func (f *Fold) AddHistogram(p *Points, step int, h *histogram.FloatHistogram) {

@@ -4,7 +4,7 @@
 // them into one [Table]. Authorization, dispatch, the OpenAPI document and the manual's HTTP API reference are
 // all derived from that table. After adding a route, run
 //
-//	go test ./cmd/strandline/app -run TestReferencePages -rewrite
+//	go test ./cmd/strandline/app -run 'TestReferencePages|TestRouteAccess' -rewrite
 //
 // Package api has aliases of these types for the features below cmd, which cannot import this package.
 //

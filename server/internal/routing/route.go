@@ -127,9 +127,6 @@ type Route struct {
 	Status      int
 	OrNoContent bool // the status can also be 204
 	OrCSV       bool // the response is CSV if the request has format=csv
-
-	// Service is set only in the routes that api.Routes returns.
-	Service Service
 }
 
 // DataHandler returns the data of a response, which is encoded as JSON, or a [Result]. If it returns nil, the

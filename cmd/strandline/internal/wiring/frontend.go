@@ -55,7 +55,6 @@ func (c *Core) NewServer(o *server.Options) (err error) {
 	c.bodies = semaphore.NewWeighted(c.o.BodyBytes)
 
 	o.Features = c.HTTPFeatures()
-	o.ListedRoutesOnly = true
 	o.Memory = c.bodies
 	o.WriteReserve = c.o.BodyBytes / 2
 	o.SlowBodyBytes = c.o.BodyBytes / 4 * 3

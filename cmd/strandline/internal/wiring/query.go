@@ -73,11 +73,6 @@ func registerQueryMetrics(reg prometheus.Registerer, q *query.Engine) {
 			Help:        "Total number of failed queries and rule evaluations, by HTTP API errorType; canceled means that the client disconnected.",
 			ConstLabels: prometheus.Labels{"error": k.String()}}, func() float64 { return float64(q.Failures(k)) }))
 	}
-	for _, result := range []string{"success", "fallback"} {
-		reg.MustRegister(prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_queries_delegated_total",
-			Help:        "Deprecated: always 0, because each node evaluates the queries that it receives.",
-			ConstLabels: prometheus.Labels{"result": result}}))
-	}
 	steps := func(result string, n func() int64) {
 		reg.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "strandline_query_cache_steps_total",
 			Help:        "Total number of range query steps served from the cache (hit) or computed for it (miss).",

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 )
 
 // FuzzForm: no argument of a request makes a handler panic or answer 500.
@@ -35,8 +36,7 @@ func FuzzForm(f *testing.F) {
 			req.SetBodyString(form)
 		}
 		req.CopyTo(&rc.Request)
-		//lint:ignore SA1019 Handle reaches the same handlers without a server.
-		if a.Handle(&rc) && rc.Response.StatusCode() == http.StatusInternalServerError {
+		if routingtest.Serve(&rc, a, a.NewWasteHandlers(nil, nil)) && rc.Response.StatusCode() == http.StatusInternalServerError {
 			t.Errorf("%s", rc.Response.Body())
 		}
 	})

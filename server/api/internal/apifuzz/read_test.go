@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 )
 
 // FuzzRemoteRead repeats a message and checks that the request is served only if it is valid and
@@ -33,8 +34,7 @@ func FuzzRemoteRead(f *testing.F) {
 		rc.Request.SetRequestURI("/api/v1/read")
 		rc.Request.Header.SetMethod(http.MethodPost)
 		rc.Request.SetBody(snappy.Encode(nil, raw))
-		//lint:ignore SA1019 Handle reaches the same handlers without a server.
-		a.Handle(&rc)
+		routingtest.Serve(&rc, a)
 		defer rc.Response.Reset() // closes a streamed body
 		var req prompb.ReadRequest
 		switch status := rc.Response.StatusCode(); {

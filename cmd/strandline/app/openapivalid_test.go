@@ -1,6 +1,6 @@
 //go:build !basic
 
-package api
+package app
 
 import (
 	"testing"
@@ -9,16 +9,12 @@ import (
 	validator "github.com/pb33f/libopenapi-validator"
 )
 
-// TestOpenAPI checks that the document is valid.
+// TestOpenAPIIsValid checks the document of all features against the specification.
 //
 //tier:long
-func TestOpenAPI(t *testing.T) {
-	a := New(nil, nil, &Options{})
-	text, err := a.openAPIText()
-	if err != nil {
-		t.Fatal(err)
-	}
-	doc, err := libopenapi.NewDocument(text)
+func TestOpenAPIIsValid(t *testing.T) {
+	_, text := startFixture(t).request("GET", "/api/v1/openapi.yaml", "")
+	doc, err := libopenapi.NewDocument([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
