@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/bench/load"
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/bench/workload"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // clusterOptions are the flags of the cluster measurements.
@@ -69,7 +70,7 @@ func prepareTrio(o *clusterOptions, path, dir string, shards int) (*trio, error)
 	c := &trio{o: o, dir: dir, path: path, shard: shards}
 	var list []string
 	for i := range c.nodes {
-		addr, err := peers.FreeAddr()
+		addr, err := testport.Next()
 		if err != nil {
 			return nil, err
 		}

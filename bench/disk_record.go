@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/bench/load"
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/bench/workload"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 const (
@@ -64,7 +65,7 @@ func loadRecording(ctx context.Context, r *diskdata.Recording, servers serverFla
 
 // startNodeExporter runs node_exporter with its common collectors until stop is called.
 func startNodeExporter(ctx context.Context, binary string) (base string, stop func(), _ error) {
-	addr, err := peers.FreeAddr()
+	addr, err := testport.Next()
 	if err != nil {
 		return "", nil, err
 	}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/bench/peers"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // The floor of a write that goes to all shards of three nodes: three processes that pass on
@@ -75,7 +75,7 @@ func hopsFloor(ctx context.Context, out *report, dir string) (err error) {
 	}
 	var addrs []string
 	for range 4 {
-		addr, err := peers.FreeAddr()
+		addr, err := testport.Next()
 		if err != nil {
 			return err
 		}

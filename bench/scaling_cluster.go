@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/bench/load"
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // processCluster is a cluster of processes on this machine.
@@ -32,7 +33,7 @@ func newProcessCluster(binary, dir string, founders, joiners int, args []string)
 	c := &processCluster{dir: dir, founders: founders, nodes: make([]*peers.Process, size)}
 	var addrs, peerList []string
 	for i := range size {
-		addr, err := peers.FreeAddr()
+		addr, err := testport.Next()
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +51,7 @@ func newProcessCluster(binary, dir string, founders, joiners int, args []string)
 			spec = spec.WithArgs("--cluster-node", nodeName(i), "--cluster-peers", strings.Join(peerList, ","))
 		}
 		var err error
-		if spec.Addr, err = peers.FreeAddr(); err != nil {
+		if spec.Addr, err = testport.Next(); err != nil {
 			return nil, err
 		}
 		c.specs = append(c.specs, spec)

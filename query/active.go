@@ -50,11 +50,7 @@ func TopOrders() []TopOrder { return admit.TopOrders() }
 
 // Top returns the n most expensive expressions in descending order, and the start of the period
 // that they cover. The period starts one to two hours ago, or when the engine started.
-func (e *Engine) Top(by TopOrder, n int) (list []TopQuery, since time.Time) {
-	return e.TopInScope(nil, by, n)
-}
-
-// TopInScope is like Top. Unless s is nil, it counts only the queries that had exactly this scope.
-func (e *Engine) TopInScope(s *scope.Scope, by TopOrder, n int) (list []TopQuery, since time.Time) {
+// Unless s is nil, it counts only the queries that had exactly this scope.
+func (e *Engine) Top(s *scope.Scope, by TopOrder, n int) (list []TopQuery, since time.Time) {
 	return e.admission.Top(s, by, n)
 }

@@ -169,13 +169,13 @@ func TestTop(t *testing.T) {
 	instant(t, e, "sum(sum_over_time(m[1m]))", query.QueryOptions{})
 	long := "vector(" + strings.Repeat(" ", 1<<20) + "1)"
 	instant(t, e, long, query.QueryOptions{})
-	if l, _ := e.Top(query.TopByTime, 1000); len(l) != 4 {
+	if l, _ := e.Top(nil, query.TopByTime, 1000); len(l) != 4 {
 		t.Errorf("%d expressions", len(l))
 	}
 	for i := range 3000 {
 		instant(t, e, fmt.Sprintf("vector(%d)", 100+i), query.QueryOptions{})
 	}
-	all, _ := e.Top(query.TopByTime, 1e6)
+	all, _ := e.Top(nil, query.TopByTime, 1e6)
 	if len(all) > query.MaxTop || len(all) < query.MaxTop/6 {
 		t.Errorf("%d expressions", len(all))
 	}
@@ -184,10 +184,10 @@ func TestTop(t *testing.T) {
 			t.Errorf("an expression of %d bytes", len(q.Expr))
 		}
 	}
-	if l, _ := e.Top(query.TopByCount, 1); l[0].Expr != "vector(7)" || l[0].Count != 30 || l[0].Samples != 0 {
+	if l, _ := e.Top(nil, query.TopByCount, 1); l[0].Expr != "vector(7)" || l[0].Count != 30 || l[0].Samples != 0 {
 		t.Errorf("%+v", l)
 	}
-	l, _ := e.Top(query.TopBySamples, 2)
+	l, _ := e.Top(nil, query.TopBySamples, 2)
 	if l[0].Expr != "sum(sum_over_time(m[1m]))" || l[0].Samples != 300 || l[0].Series != 5 || l[0].Source != query.SourceQuery {
 		t.Errorf("%+v", l[0])
 	}
@@ -210,7 +210,7 @@ func TestTopForgets(t *testing.T) {
 	} {
 		c.Advance(x.after)
 		instant(t, e, "vector(1)", query.QueryOptions{})
-		l, since := e.Top(query.TopByTime, 10)
+		l, since := e.Top(nil, query.TopByTime, 10)
 		if got := fmt.Sprint(len(l), l[0].Count); got != x.want || since.Sub(start) != x.since {
 			t.Errorf("after %v more: %s since %v, want %s since %v", x.after, got, since.Sub(start), x.want, x.since)
 		}
@@ -242,6 +242,20 @@ func (c ticking) Now() time.Time {
 	return c.Manual.Now()
 }
 
+// usageOf returns the usage of each named metric, that of selectors without a metric name, and the start of the period.
+func usageOf(e *query.Engine, names []string) (list []query.Usage, unnamed query.Usage, since time.Time) {
+	snapshot := e.UsageSnapshot()
+	byKey := map[query.UsageKey]query.Usage{}
+	for _, entry := range snapshot.Entries {
+		byKey[entry.UsageKey] = entry.Usage
+	}
+
+	for _, name := range names {
+		list = append(list, byKey[query.UsageKey{Metric: name}])
+	}
+	return list, snapshot.Unnamed, snapshot.Since
+}
+
 func TestUsage(t *testing.T) {
 	s := querytest.New()
 	load(t, s, 5, 100)
@@ -252,7 +266,7 @@ func TestUsage(t *testing.T) {
 	instant(t, e, `m or {i="1"}`, query.QueryOptions{Source: query.SourceRule})
 	instant(t, e, `o{__ignore_usage__=""}`, query.QueryOptions{})
 	instant(t, e, "1", query.QueryOptions{})
-	got, unnamed, since := e.UsageOf([]string{"m", "n", "o"})
+	got, unnamed, since := usageOf(e, []string{"m", "n", "o"})
 	first, second := time.Unix(1000, 0), time.Unix(1060, 0)
 	want := []query.Usage{{Queries: 1, LastQueried: first, Rules: 1, LastByRules: second}, {Queries: 1, LastQueried: first}, {}}
 	if fmt.Sprint(got) != fmt.Sprint(want) || unnamed != (query.Usage{Rules: 1, LastByRules: second}) || !since.Equal(first) {
@@ -272,7 +286,7 @@ func TestUsageIsBounded(t *testing.T) {
 		instant(t, e, names[i], query.QueryOptions{})
 		instant(t, e, "metric_0", query.QueryOptions{})
 	}
-	usage, _, since := e.UsageOf(names)
+	usage, _, since := usageOf(e, names)
 	for i, u := range usage {
 		if read := time.Unix(1001+int64(i), 0); u.Queries == 0 && read.After(since) {
 			t.Fatalf("%s was read at %v, but looks unused since %v", names[i], read, since)

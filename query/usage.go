@@ -206,20 +206,6 @@ func (e *Engine) UsedSelectors(selectors ...[]*labels.Matcher) {
 	e.usage.add(selectors, SourceQuery, e.opts.Clock.Now())
 }
 
-// UsageOf returns the usage of each named metric, that of the queries with a selector without a metric name,
-// and the time since which they are complete. If there are too many metrics, the least recently read are evicted.
-func (e *Engine) UsageOf(names []string) (list []Usage, unnamed Usage, since time.Time) {
-	e.usage.mu.Lock()
-	defer e.usage.mu.Unlock()
-	list = make([]Usage, len(names))
-	for i, name := range names {
-		if u := e.usage.mu.of[UsageKey{Metric: name}]; u != nil {
-			list[i] = *u
-		}
-	}
-	return list, e.usage.mu.unnamed, e.usage.mu.since
-}
-
 // UsageSnapshot returns a copy of the recorded usage.
 func (e *Engine) UsageSnapshot() UsageSnapshot {
 	u := e.usage

@@ -40,7 +40,7 @@ func (f *stubFeature) Routes() []api.Route {
 	for i := range routes {
 		r := &routes[i]
 		r.AnyMethod = true
-		if f.other == nil { // The route table keeps the Data handlers, because the audit log depends on them.
+		if f.remoteWrite == nil { // The route table keeps the Data handlers, because the audit log depends on them.
 			continue
 		}
 

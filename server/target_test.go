@@ -94,6 +94,9 @@ func TestOneHostAndPath(t *testing.T) {
 				return code
 			}
 			own := ask("PATH HTTP/1.1", "Host: here.example\r\n")
+			if path == pathOriginCheck { // Its response depends on the Origin header.
+				own = ask("PATH HTTP/1.1", "Host: here.example\r\nOrigin: http://here.example\r\n")
+			}
 			for _, line := range []string{"/PATH HTTP/1.1", "//PATH?x=:// HTTP/1.1", "PATH?x=:// HTTP/1.0", "http://here.examplePATH HTTP/1.1"} {
 				if got := ask(line, "Host: here.example\r\nOrigin: http://here.example\r\n"); got != own {
 					t.Errorf("%s %s of %s: got %d, want %d", method, line, path, got, own)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/bench/workload"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // environment has the Go memory limit that a server derives from the limit of its container.
@@ -68,7 +69,7 @@ func (t *Tour) assignClusterAddrs() (err error) {
 	}
 	t.clusterAddrs = map[string]string{}
 	for _, node := range allNodes() {
-		if t.clusterAddrs[node], err = peers.FreeAddr(); err != nil {
+		if t.clusterAddrs[node], err = testport.Next(); err != nil {
 			return err
 		}
 	}

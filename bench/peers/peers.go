@@ -8,8 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-
-	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // ErrNotFound reports a program that is neither at the path given nor in PATH.
@@ -86,9 +84,6 @@ func Find(candidates ...string) (string, error) {
 	}
 	return "", fmt.Errorf("%w: %q", ErrNotFound, candidates)
 }
-
-// FreeAddr returns a loopback address that is reserved for the caller; see package testport.
-func FreeAddr() (string, error) { return testport.Next() }
 
 // DirBytes returns the disk space taken by the files below dir, in bytes, as du counts it.
 func DirBytes(dir string) (int64, error) {

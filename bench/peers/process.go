@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // ErrNotReady reports a server that ended or did not become ready in time.
@@ -43,7 +45,7 @@ func Start(ctx context.Context, s Spec, dir string) (_ *Process, err error) {
 	}
 	addr := s.Addr
 	if addr == "" {
-		if addr, err = FreeAddr(); err != nil {
+		if addr, err = testport.Next(); err != nil {
 			return nil, err
 		}
 	}

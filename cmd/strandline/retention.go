@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/vbauerster/mpb/v8/decor"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/textfile"
 )
@@ -99,7 +99,7 @@ func runRetention(cmd *cobra.Command, f *retentionFlags) error {
 	if f.format == "json" {
 		return writeJSON(cmd.OutOrStdout(), a)
 	}
-	var p api.RetentionPreview
+	var p admin.RetentionPreview
 	if err := json.Unmarshal(a.Data, &p); err != nil {
 		return err
 	}
@@ -109,9 +109,9 @@ func runRetention(cmd *cobra.Command, f *retentionFlags) error {
 	return writeRetention(cmd.OutOrStdout(), &p)
 }
 
-func writeRetention(w io.Writer, p *api.RetentionPreview) error {
+func writeRetention(w io.Writer, p *admin.RetentionPreview) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	downsamples := slices.ContainsFunc(p.Rules, func(r api.RulePreview) bool { return r.DownsampleAfter != "" })
+	downsamples := slices.ContainsFunc(p.Rules, func(r admin.RulePreview) bool { return r.DownsampleAfter != "" })
 	endRow := func(after, samples any) {
 		if downsamples {
 			fmt.Fprintf(t, "\t%v\t%v", after, samples)

@@ -15,7 +15,7 @@
 // handler has returned. Handlers charge their memory to the read of the request (see package budget).
 //
 // fasthttp does not notify a handler when its client disconnects. A query therefore runs in a context
-// that is canceled by its timeout, by Close, or when polling the connection (see Watch) shows that the
+// that is canceled by its timeout, by Close, or when polling the connection (see socket.Watch) shows that the
 // client has disconnected.
 //
 // An API is safe for concurrent use. Its only goroutines encode streamed responses, and exit

@@ -97,6 +97,3 @@ func BadParam(name string, err error) error { return routing.BadParam(name, err)
 
 // BadData returns the error for an invalid request, whose status is 400.
 func BadData(err error) error { return routing.BadData(err) }
-
-// NotAllowed responds with 405. allow is the list of allowed methods, such as "GET, OPTIONS".
-func NotAllowed(rc *fasthttp.RequestCtx, allow string) { routing.NotAllowed(rc, allow) }

@@ -60,9 +60,6 @@ func selective(set []*labels.Matcher) bool {
 	return false
 }
 
-// ParseTime parses Unix time in seconds or RFC 3339.
-func ParseTime(s string) (time.Time, error) { return routing.ParseTime(s) }
-
 // parseDuration reads seconds or a duration such as 5m.
 func parseDuration(s string) (time.Duration, error) {
 	if v, err := strconv.ParseFloat(s, 64); err == nil {

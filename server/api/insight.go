@@ -115,7 +115,7 @@ func (a *API) topQueries(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, since := a.q.TopInScope(scope.Of(ctx), by, cmp.Or(limit, 10))
+	found, since := a.q.Top(scope.Of(ctx), by, cmp.Or(limit, 10))
 	list := make([]topQuery, len(found))
 	for i, q := range found {
 		list[i] = topQuery{q.Expr, q.Source, q.Count, q.Took.Seconds(), q.Series, q.Samples}

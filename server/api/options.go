@@ -40,10 +40,8 @@ type Options struct {
 	Reloads func() (ok bool, at time.Time)
 	// Runtime describes the process. Default: what the Go runtime knows.
 	Runtime func() (RuntimeInfo, error)
-	// Retention is what bounds the stored data, such as "15d or 10GiB".
-	Retention string
-	// CurrentRetention, if set, replaces Retention, which can change while the server runs.
-	CurrentRetention func() string
+	// Retention returns the current limits of the stored data, such as "15d or 10GiB". Optional.
+	Retention func() string
 	// DownsampledBefore returns the time in milliseconds before which data may be downsampled. Default:
 	// no data is.
 	DownsampledBefore func() int64
@@ -190,7 +188,7 @@ func (o *Options) EnsureDefaults() *Options {
 	return o
 }
 
-// describeRuntime returns what tells of this process, which has just started.
+// describeRuntime returns the default of Options.Runtime, whose start time is now.
 func (o *Options) describeRuntime() func() (RuntimeInfo, error) {
 	start := o.Clock.Now().UTC()
 	return func() (RuntimeInfo, error) {
@@ -200,9 +198,9 @@ func (o *Options) describeRuntime() func() (RuntimeInfo, error) {
 		if o.Reloads != nil {
 			ok, read = o.Reloads()
 		}
-		retention := o.Retention
-		if o.CurrentRetention != nil {
-			retention = o.CurrentRetention()
+		var retention string
+		if o.Retention != nil {
+			retention = o.Retention()
 		}
 		return RuntimeInfo{
 			StartTime: start, CWD: dir, Hostname: host, ServerTime: o.Clock.Now().UTC(), ReloadConfigSuccess: ok, LastConfigTime: read.UTC(),

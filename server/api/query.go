@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/internal/admission"
+	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -39,11 +40,11 @@ func (a *API) queryRange(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	start, err := ParseTime(f.Get("start"))
+	start, err := routing.ParseTime(f.Get("start"))
 	if err != nil {
 		return nil, badParam(err, "start")
 	}
-	end, err := ParseTime(f.Get("end"))
+	end, err := routing.ParseTime(f.Get("end"))
 	if err != nil {
 		return nil, badParam(err, "end")
 	}

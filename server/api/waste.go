@@ -31,10 +31,6 @@ type (
 	DropTarget = wasteapi.DropTarget
 	// RelabelPreview is the result of a relabeling dry run.
 	RelabelPreview = wasteapi.RelabelPreview
-	// RelabeledSeries is what relabeling does to one series.
-	RelabeledSeries = wasteapi.RelabeledSeries
-	// RelabelStep is the effect of one rule.
-	RelabelStep = wasteapi.RelabelStep
 )
 
 // NewWasteHandlers returns the handlers for w, which read the same data as the API. relabeling returns the write

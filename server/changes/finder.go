@@ -17,7 +17,9 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/internal/selector"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -64,7 +66,7 @@ func (f *Finder) find(rc *fasthttp.RequestCtx) (*response, error) {
 	}
 	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), f.timeout)
 	defer cancel()
-	defer api.Watch(rc.Conn(), 100*time.Millisecond, cancel)()
+	defer socket.Watch(rc.Conn(), 100*time.Millisecond, cancel)()
 	// The search looks up only the metrics of series in the scope. Scoped metadata would require all names in the history.
 	metadata, err := f.reader.Metadata(ctx, "")
 	if err != nil {
@@ -94,10 +96,10 @@ type request struct {
 func (f *Finder) parseRequest(args *fasthttp.Args) (*request, error) {
 	req := &request{matchers: allSeries()}
 	var err error
-	if req.start, err = api.ParseTime(string(args.Peek("start"))); err != nil {
+	if req.start, err = routing.ParseTime(string(args.Peek("start"))); err != nil {
 		return nil, api.BadParam("start", err)
 	}
-	if req.end, err = api.ParseTime(string(args.Peek("end"))); err != nil {
+	if req.end, err = routing.ParseTime(string(args.Peek("end"))); err != nil {
 		return nil, api.BadParam("end", err)
 	}
 	if !req.end.After(req.start) {

@@ -45,10 +45,3 @@ func (c *Collector) Problems() Problems {
 		KafkaMissing:      consumer[kafka.Missing],
 	}
 }
-
-// Notifications returns the current problems of this node that need an operator's attention.
-func (c *Collector) Notifications() []api.Notification {
-	p := c.Problems()
-	return slices.Concat(p.Discovery, p.DuplicateTargets, p.NoAlertmanager, p.KubernetesAPI, p.KubernetesIgnored, p.KubernetesInvalid,
-		p.StateMetrics, p.KafkaUnreachable, p.KafkaDelayed, p.KafkaSkipped, p.KafkaRejected, p.KafkaMissing)
-}

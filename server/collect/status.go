@@ -11,7 +11,7 @@ import (
 // Routes returns the route that lists the Kubernetes objects. It can be called on a nil Collector, to build a route
 // table before Start. See server.Feature.
 func (c *Collector) Routes() []api.Route {
-	status := kube.StatusAPI{Objects: func() []api.KubernetesObject { return c.workload.status() }}
+	status := kube.StatusAPI{Objects: func() []kube.ObjectStatus { return c.workload.status() }}
 	return status.Routes()
 }
 

@@ -31,9 +31,9 @@ func (w *workload) targetWarnings(o *loadedObject) (warnings []string) {
 }
 
 // status returns the response of /api/v1/kubernetes/objects.
-func (w *workload) status() (list []api.KubernetesObject) {
+func (w *workload) status() (list []kube.ObjectStatus) {
 	for _, o := range *w.objects.Load() {
-		status := api.KubernetesObject{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, Warnings: o.Warnings}
+		status := kube.ObjectStatus{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, Warnings: o.Warnings}
 		used := cmp.Or(o.lastValid, o)
 		if used.jobs != nil {
 			status.Warnings = slices.Concat(used.Warnings, used.jobs.Warnings, w.targetWarnings(used))

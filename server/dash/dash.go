@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/internal/selector"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -153,7 +154,7 @@ func (c readContext) Value(key any) any {
 func (d *Dash) compute(rc *fasthttp.RequestCtx, synced context.Context, req *request, alone bool) ([]byte, error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	defer api.Watch(rc.Conn(), d.o.WatchInterval, func() { cancel(context.Canceled) })()
+	defer socket.Watch(rc.Conn(), d.o.WatchInterval, func() { cancel(context.Canceled) })()
 	owner := budget.Request{Client: quota.Client(rc), What: string(rc.Path())}
 	make := func(ctx context.Context) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, d.o.Timeout)

@@ -45,11 +45,11 @@ func TestAppliedHeaderCoversAllBatches(t *testing.T) {
 	require.NoError(t, err)
 	ctx := &fasthttp.RequestCtx{}
 	ctx.Request.Header.SetMethod("POST")
-	h.Take(ctx, func(_ []byte, emit func(*model.Batch) error) error {
+	h.Receive(ctx, func(r *Request, _ []byte) error {
 		for _, token := range []string{"0:5,2:7", "1:3,2:9", "2:8"} {
 			s.applied, err = model.ParseApplied(token)
 			require.NoError(t, err)
-			require.NoError(t, emit(&model.Batch{}))
+			require.NoError(t, r.store(&model.Batch{}))
 		}
 		return nil
 	})

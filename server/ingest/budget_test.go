@@ -55,7 +55,7 @@ func send(h *Handler, uri, body string) (int, string) {
 	ctx.Request.SetBodyString(body)
 	if uri == "/take" {
 		ctx.Request.Header.SetContentEncoding("gzip")
-		h.Take(ctx, func([]byte, func(*model.Batch) error) error { return nil })
+		h.Receive(ctx, func(*Request, []byte) error { return nil })
 	} else {
 		routingtest.Serve(ctx, h)
 	}
@@ -197,7 +197,7 @@ func TestSeriesWithoutNameIsRejected(t *testing.T) {
 		require.Empty(t, s.series())
 	}
 	s := &store{}
-	err := ParseOpenMetrics(strings.NewReader("{\"\"} +Inf\na{b=\"1\",b=\"2\"} 1\nup 1\n# EOF\n"), 0, func(b *model.Batch) error { s.got = copyBatch(b); return nil })
+	err := Parse(OpenMetrics, strings.NewReader("{\"\"} +Inf\na{b=\"1\",b=\"2\"} 1\nup 1\n# EOF\n"), 0, func(b *model.Batch) error { s.got = copyBatch(b); return nil })
 	var bad *BadLines
 	require.ErrorAs(t, err, &bad)
 	require.Equal(t, 2, bad.Count)

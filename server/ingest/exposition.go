@@ -27,26 +27,14 @@ const openMetricsEnd = "# EOF"
 // milliseconds that is read as one in seconds lies far beyond.
 const farthest = 1e14
 
-// ParseOpenMetrics reads OpenMetrics text of any length in pieces of whole lines,
-// with memory for a piece, and hands the samples to emit batch by batch. A batch
-// is valid until emit returns. Samples without a timestamp get defaultTS
-// (milliseconds). The _created line of a counter, histogram or summary becomes the start timestamp
-// of its samples. Empty lines are skipped.
+// parseExposition reads OpenMetrics text if open is set, and otherwise Prometheus' text format, whose timestamps are in
+// milliseconds. It reads whole lines in batches, so its memory does not depend on the length of the input. Samples
+// without a timestamp get defaultTS (milliseconds). The _created line of a counter, histogram or summary becomes the
+// start timestamp of its samples. Empty lines are skipped.
 //
-// It fails with ErrMalformed, naming the line, on bad text, on times in milliseconds, and when
-// the closing "# EOF" is missing, which tells a file cut short; what came before has been emitted
-// by then. An error of emit ends it and is returned. Series without a metric name or with invalid
-// labels are skipped, and reported at the end in a *BadLines.
-func ParseOpenMetrics(r io.Reader, defaultTS int64, emit func(*model.Batch) error) error {
-	return Parse(OpenMetrics, r, defaultTS, emit)
-}
-
-// ParsePrometheus is ParseOpenMetrics for Prometheus' text format, as /metrics has it: its times
-// are in milliseconds, and nothing tells its end.
-func ParsePrometheus(r io.Reader, defaultTS int64, emit func(*model.Batch) error) error {
-	return Parse(Prometheus, r, defaultTS, emit)
-}
-
+// Invalid text fails with ErrMalformed and its line number, after the earlier batches have been emitted. So does
+// OpenMetrics with timestamps in milliseconds, or without the closing "# EOF", which indicates truncation. Series
+// without a metric name or with invalid labels are skipped, and reported at the end in a *BadLines.
 func parseExposition(r io.Reader, open bool, defaultTS int64, out *textBatch) error {
 	p := exposition{open: open, defaultTS: defaultTS, out: out, symbols: labels.NewSymbolTable(), families: map[string]*model.Metadata{}}
 	in := out.lineReader(r)

@@ -86,7 +86,8 @@ func guessExposition(begins []byte) Format {
 	return Prometheus
 }
 
-// Parse reads a text of any format: see ParseJSONLines, ParseOpenMetrics and ParsePrometheus.
+// Parse reads text of any format and passes the samples to emit in batches. A batch is valid until emit returns, and an
+// error of emit ends the parsing. See ParseJSONLines and parseExposition.
 func Parse(f Format, r io.Reader, defaultTS int64, emit func(*model.Batch) error) error {
 	return parse(f, r, defaultTS, newTextBatch(emit))
 }

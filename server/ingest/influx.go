@@ -42,11 +42,6 @@ func (e *BadLines) add(err error) {
 	}
 }
 
-// ParseLineProtocol is ParseInflux with the default naming and with timestamps in unit.
-func ParseLineProtocol(r io.Reader, unit time.Duration, defaultTS int64, emit func(*model.Batch) error) error {
-	return ParseInflux(r, TextOptions{Precision: unit, DefaultTimestamp: defaultTS}, InfluxNaming{}, emit)
-}
-
 // ParseInflux reads InfluxDB line protocol and passes the samples to emit in batches. A batch is valid
 // until emit returns. It ignores o.Format.
 //

@@ -179,16 +179,6 @@ func (h *Handler) Receive(ctx *fasthttp.RequestCtx, decode func(r *Request, body
 	}))
 }
 
-// Take is Receive for a decoder that only emits batches. It responds with 400 if any series is rejected.
-func (h *Handler) Take(ctx *fasthttp.RequestCtx, read func(body []byte, emit func(*model.Batch) error) error) {
-	h.Receive(ctx, func(r *Request, body []byte) error {
-		if err := read(body, r.store); err != nil {
-			return err
-		}
-		return r.rejections()
-	})
-}
-
 // Context returns a context that is canceled when the client disconnects.
 func (r *Request) Context() context.Context { return r.budget.ctx }
 

@@ -50,15 +50,10 @@ func newSenders(log *slog.Logger) *senders {
 	return &senders{log: log, logged: rate.Sometimes{Interval: tellEvery}}
 }
 
-// Alternates records that a sender wrote to the series of id. It reports whether another sender has written
-// to that series since an earlier write of this one, which neither a restart nor a retry causes. If so, it
-// logs warning. With more than two senders, it reports only some of their writes.
-func (r *Request) Alternates(id SampleID, sender uint64, warning func() string) bool {
-	return r.FirstAlternating([]SampleID{id}, []uint64{sender}, func(int) string { return warning() }) >= 0
-}
-
-// FirstAlternating is Alternates for several samples, each with its sender. It records all of them, and returns the index of
-// the first that alternates, or -1. Other requests wait for it, so pass at most a few hundred samples.
+// FirstAlternating records the sender of each sample. It returns the index of the first sample whose series another
+// sender has written since an earlier write of this one, or -1. Neither a restart nor a retry causes that, so it logs
+// the warning. With more than two senders, it reports only some of their writes. Other requests wait for it, so pass at
+// most a few hundred samples.
 func (r *Request) FirstAlternating(ids []SampleID, senders []uint64, warning func(i int) string) int {
 	s := r.h.senders
 	first := s.record(ids, senders)

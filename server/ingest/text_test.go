@@ -28,45 +28,44 @@ up NaN
 # EOF
 `
 	var got model.Batch
-	require.NoError(t, ParseOpenMetrics(strings.NewReader(text), 9, func(b *model.Batch) error { got = copyBatch(b); return nil }))
+	require.NoError(t, Parse(OpenMetrics, strings.NewReader(text), 9, func(b *model.Batch) error { got = copyBatch(b); return nil }))
 	require.Len(t, got.Series, 2)
 	require.Equal(t, model.AppendKey(nil, labels.FromStrings("__name__", "http_requests_total", "code", "200")), got.Series[0].Key)
 	require.Equal(t, []int64{1500, 2500, 9}, got.T)
 	require.Equal(t, []model.Exemplar{{T: 1500, Value: 0.5, Labels: model.AppendKeyLabel(nil, "trace_id", "x")}}, got.Exemplars)
 	require.Equal(t, []model.Metadata{{Metric: "http_requests", Type: "counter", Help: "Requests."}}, got.Metadata)
 	nothing := func(*model.Batch) error { return nil }
-	require.ErrorIs(t, ParseOpenMetrics(strings.NewReader("up 1\n"), 0, nothing), ErrMalformed)
-	require.ErrorIs(t, ParseOpenMetrics(strings.NewReader("up x\n# EOF\n"), 0, nothing), ErrMalformed)
-	require.ErrorIs(t, ParseOpenMetrics(strings.NewReader("# EOF\nup 1\n"), 0, nothing), ErrMalformed)
+	require.ErrorIs(t, Parse(OpenMetrics, strings.NewReader("up 1\n"), 0, nothing), ErrMalformed)
+	require.ErrorIs(t, Parse(OpenMetrics, strings.NewReader("up x\n# EOF\n"), 0, nothing), ErrMalformed)
+	require.ErrorIs(t, Parse(OpenMetrics, strings.NewReader("# EOF\nup 1\n"), 0, nothing), ErrMalformed)
 	full := errors.New("full")
-	require.ErrorIs(t, ParseOpenMetrics(strings.NewReader(text), 0, func(*model.Batch) error { return full }), full)
+	require.ErrorIs(t, Parse(OpenMetrics, strings.NewReader(text), 0, func(*model.Batch) error { return full }), full)
 }
 
 // TestExpositionsAsSaved: blank lines, spaces and line ends of Windows mean nothing, and a format that
 // is not what it is said to be is not stored, with the line that tells.
 func TestExpositionsAsSaved(t *testing.T) {
-	type parse func(io.Reader, int64, func(*model.Batch) error) error
 	for _, c := range []struct {
-		parse parse
-		text  string
-		want  int64 // time of the last sample
-		fault string
+		format Format
+		text   string
+		want   int64 // time of the last sample
+		fault  string
 	}{
-		{ParseOpenMetrics, "\r\n# TYPE a gauge\r\na 1 1700000000.5 \r\n\r\n# EOF\r\n\r\n", 1700000000500, ""},
-		{ParsePrometheus, "# HELP a x \r\na{b=\"c d\"} 1 1700000000500\r\n\r\nb 2 1700000001000 \r\n", 1700000001000, ""},
-		{ParsePrometheus, "a 1\n# EOF\n", 9, ""},
-		{ParseOpenMetrics, "# TYPE a gauge\n\na 1 1700000000\na 1 1700000000500\n# EOF\n", 0, "line 4: malformed request: timestamp 1700000000500 is in the year 55840: OpenMetrics uses seconds"},
-		{ParsePrometheus, "a 1\n\x00\x00\nb 1\n", 0, "line 2: malformed request: unexpected NUL byte"},
-		{ParsePrometheus, "#\x00 \x00", 0, "UTF-16 without a byte-order mark"},
-		{ParsePrometheus, "a 1\nb{c=\"\xe4\"} 1\n", 0, "line 2: malformed request: the input is not valid UTF-8"},
-		{ParsePrometheus, "a 1\n\nb c d\n", 0, "line 3: malformed request"},
-		{ParsePrometheus, "a 1\n# HELP b x\rb 1\n", 0, "line 2: malformed request: a carriage return without a line feed"},
-		{ParseOpenMetrics, "# HELP b x\rb 1\r# EOF\n", 0, "line 1: malformed request: a carriage return without a line feed"},
-		{ParseOpenMetrics, "a 1\nb{c=\"d} 2\ne 3\n# EOF\n", 0, "line 2: malformed request"},
-		{ParseOpenMetrics, "a 1 1700000000\n", 0, "is missing after line 1: the input is truncated or in the Prometheus text format"},
+		{OpenMetrics, "\r\n# TYPE a gauge\r\na 1 1700000000.5 \r\n\r\n# EOF\r\n\r\n", 1700000000500, ""},
+		{Prometheus, "# HELP a x \r\na{b=\"c d\"} 1 1700000000500\r\n\r\nb 2 1700000001000 \r\n", 1700000001000, ""},
+		{Prometheus, "a 1\n# EOF\n", 9, ""},
+		{OpenMetrics, "# TYPE a gauge\n\na 1 1700000000\na 1 1700000000500\n# EOF\n", 0, "line 4: malformed request: timestamp 1700000000500 is in the year 55840: OpenMetrics uses seconds"},
+		{Prometheus, "a 1\n\x00\x00\nb 1\n", 0, "line 2: malformed request: unexpected NUL byte"},
+		{Prometheus, "#\x00 \x00", 0, "UTF-16 without a byte-order mark"},
+		{Prometheus, "a 1\nb{c=\"\xe4\"} 1\n", 0, "line 2: malformed request: the input is not valid UTF-8"},
+		{Prometheus, "a 1\n\nb c d\n", 0, "line 3: malformed request"},
+		{Prometheus, "a 1\n# HELP b x\rb 1\n", 0, "line 2: malformed request: a carriage return without a line feed"},
+		{OpenMetrics, "# HELP b x\rb 1\r# EOF\n", 0, "line 1: malformed request: a carriage return without a line feed"},
+		{OpenMetrics, "a 1\nb{c=\"d} 2\ne 3\n# EOF\n", 0, "line 2: malformed request"},
+		{OpenMetrics, "a 1 1700000000\n", 0, "is missing after line 1: the input is truncated or in the Prometheus text format"},
 	} {
 		got := int64(0)
-		err := c.parse(strings.NewReader(c.text), 9, func(b *model.Batch) error { got = b.T[len(b.T)-1]; return nil })
+		err := Parse(c.format, strings.NewReader(c.text), 9, func(b *model.Batch) error { got = b.T[len(b.T)-1]; return nil })
 		if got != c.want || (err == nil) != (c.fault == "") || err != nil && !strings.Contains(err.Error(), c.fault) {
 			t.Errorf("%q: got %d %v", c.text, got, err)
 		}
@@ -98,7 +97,7 @@ func TestOpenMetricsInPieces(t *testing.T) {
 	}
 	sb.WriteString("# EOF\n")
 	next, batches := 0, 0
-	require.NoError(t, ParseOpenMetrics(strings.NewReader(sb.String()), 0, func(b *model.Batch) error {
+	require.NoError(t, Parse(OpenMetrics, strings.NewReader(sb.String()), 0, func(b *model.Batch) error {
 		batches++
 		for _, s := range b.Series {
 			if b.T[s.From] != int64(next)*1000 || b.V[s.From] != float64(next) || string(model.KeyValue(s.Key, "series")) != fmt.Sprint(next) {
@@ -137,8 +136,8 @@ func TestCutAmidNumber(t *testing.T) {
 		return io.MultiReader(strings.NewReader(text), iotest.ErrReader(io.ErrUnexpectedEOF))
 	}
 	emit := func(b *model.Batch) error { require.NotContains(t, b.V, 12.0); return nil }
-	require.ErrorIs(t, ParseLineProtocol(cut("m value=1234\nm value=12"), time.Second, 0, emit), io.ErrUnexpectedEOF)
-	require.ErrorIs(t, ParsePrometheus(cut(strings.Repeat("m", batchBytes)+" 12"), 0, emit), io.ErrUnexpectedEOF)
+	require.ErrorIs(t, ParseInflux(cut("m value=1234\nm value=12"), TextOptions{Precision: time.Second, DefaultTimestamp: 0}, InfluxNaming{}, emit), io.ErrUnexpectedEOF)
+	require.ErrorIs(t, Parse(Prometheus, cut(strings.Repeat("m", batchBytes)+" 12"), 0, emit), io.ErrUnexpectedEOF)
 }
 
 // TestJSONLinesRoundTrip writes random series and reads them back bit for bit.
@@ -201,8 +200,8 @@ func TestTextLimits(t *testing.T) {
 	long := strings.Repeat("x", 1<<24)
 	emit := func(*model.Batch) error { return nil }
 	require.ErrorIs(t, ParseJSONLines(strings.NewReader(`{"metric":{"__name__":"up","a":"`+long+`"},"values":[1],"timestamps":[1]}`), emit), ErrTooLarge)
-	require.ErrorIs(t, ParseOpenMetrics(strings.NewReader("up{a=\""+long+"\"} 1\n# EOF\n"), 1, emit), ErrTooLarge)
-	require.ErrorIs(t, ParseLineProtocol(strings.NewReader(`m s="`+long+`"`), time.Second, 1, emit), ErrTooLarge)
+	require.ErrorIs(t, Parse(OpenMetrics, strings.NewReader("up{a=\""+long+"\"} 1\n# EOF\n"), 1, emit), ErrTooLarge)
+	require.ErrorIs(t, ParseInflux(strings.NewReader(`m s="`+long+`"`), TextOptions{Precision: time.Second, DefaultTimestamp: 1}, InfluxNaming{}, emit), ErrTooLarge)
 }
 
 // FuzzJSONLines asks that whatever can be read is written and read again the same.
@@ -264,7 +263,7 @@ func FuzzOpenMetrics(f *testing.F) {
 func TestOpenMetricsExemplarIsUnescaped(t *testing.T) {
 	const text = `a_total 1 # {path="C:\\new",query="\"a\"\n","b\"c"="d"} 1` + "\n# EOF\n"
 	var got model.Batch
-	require.NoError(t, ParseOpenMetrics(strings.NewReader(text), 9, func(b *model.Batch) error {
+	require.NoError(t, Parse(OpenMetrics, strings.NewReader(text), 9, func(b *model.Batch) error {
 		got = copyBatch(b)
 		return nil
 	}))

@@ -19,7 +19,7 @@ import (
 func FuzzLineProtocol(f *testing.F) {
 	f.Add([]byte("cpu,host=a\\ b idle=3i,value=2,up=t,os=\"x\" 1700000000\n# x\nm value="))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		_ = ParseLineProtocol(bytes.NewReader(text), time.Second, 7, func(b *model.Batch) error {
+		_ = ParseInflux(bytes.NewReader(text), TextOptions{Precision: time.Second, DefaultTimestamp: 7}, InfluxNaming{}, func(b *model.Batch) error {
 			sameThroughJSON(t, copyBatch(b))
 			return nil
 		})

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -118,7 +119,7 @@ func (a *API) parseRequest(ctx context.Context, team, name string, text []byte) 
 func (a *API) preview(rc *fasthttp.RequestCtx) (*Status, error) {
 	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), a.o.Timeout)
 	defer cancel()
-	defer api.Watch(rc.Conn(), life, cancel)()
+	defer socket.Watch(rc.Conn(), life, cancel)()
 	o, err := a.parseRequest(ctx, "", "preview", rc.QueryArgs().Peek("definition"))
 	if err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/tracing"
 )
 
@@ -57,9 +58,9 @@ func TestSpansReachTheCollector(t *testing.T) {
 		rc.Init(&fasthttp.Request{}, nil, nil)
 		rc.Request.Header.SetMethod("GET")
 		rc.Request.Header.Set("traceparent", parent)
-		tracing.Identify(&rc)
+		reqtrace.Identify(&rc)
 		end := tracer.Start(&rc, "query")
-		_, part := tracing.Span(tracing.Context(context.Background(), &rc), "store")
+		_, part := reqtrace.Span(reqtrace.Context(context.Background(), &rc), "store")
 		part(nil)
 		end()
 	}
@@ -92,8 +93,8 @@ func TestRequestInLogs(t *testing.T) {
 		log := slog.New(tracing.Logs(slog.NewTextHandler(&out, nil))).With("x", 1)
 		var rc fasthttp.RequestCtx
 		rc.Request.Header.Set(tracing.HeaderRequest, given)
-		id := tracing.Identify(&rc)
-		log.InfoContext(tracing.Context(context.Background(), &rc), "one")
+		id := reqtrace.Identify(&rc)
+		log.InfoContext(reqtrace.Context(context.Background(), &rc), "one")
 		log.InfoContext(&rc, "two")
 		if id == "" || strings.Count(out.String(), "request="+id) != 2 || !strings.Contains(out.String(), want) || given != "abc-1" && id == given {
 			t.Errorf("%q became %q:\n%s", given, id, out.String())

@@ -16,7 +16,7 @@ import (
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/tenants"
 )
 
 // send returns the status and the body of the response. Headers are pairs of names and values.
@@ -143,7 +143,7 @@ func TestTenantLimitsInCluster(t *testing.T) {
 		require.Equal(t, 400, code)
 		require.Contains(t, body, "raise tenant-limits")
 		await(t, "the usage", func() error {
-			var rows []api.Usage
+			var rows []tenants.Usage
 			err := getJSON(t.Context(), n.base+"/api/v1/status/usage", &rows)
 			if err == nil && (len(rows) != 1 || rows[0].Name != "few" || rows[0].Series != 3 || rows[0].SamplesPerSecond == 0) {
 				err = fmt.Errorf("got %+v", rows)

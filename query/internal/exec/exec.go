@@ -156,35 +156,6 @@ func Run(ctx context.Context, q *Query) (*Result, error) {
 	return r, nil
 }
 
-// Each is Run for results that need not be held whole. It calls fn for each series, in the order of the
-// selection, with a value per step, which may be Absent. fn may change the values, which are valid until
-// it returns.
-func Each(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []float64) error) (*Result, error) {
-	return EachSeries(ctx, q, func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error {
-		if hists != nil {
-			return unsupported("native histograms")
-		}
-		return fn(ls, vals)
-	})
-}
-
-// EachSeries is Each for results that may have native histograms. For a series of them, hists has an
-// element per step, which is valid unless the value of the step is Absent. Otherwise hists is nil.
-func EachSeries(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error) (*Result, error) {
-	g, err := gridOf(q.Stmt)
-	if err != nil {
-		return nil, err
-	}
-	vals := make([]float64, g.n)
-	return eachSpan(ctx, q, true, withLabels(func(s *Span) error {
-		copy(fill(vals, absent)[s.From:], s.Values)
-		if s.Histograms == nil {
-			return fn(s.Labels, vals, nil)
-		}
-		return fn(s.Labels, vals, resized(s.Histograms, s.From, g.n))
-	}))
-}
-
 // Span is the part of a result series from its first value to its last.
 type Span struct {
 	Labels labels.Labels
@@ -197,16 +168,19 @@ type Span struct {
 	Histograms []histogram.FloatHistogram
 }
 
-// EachSpan is like EachSeries, but its cost does not depend on the steps outside the span of a series.
+// EachSpan is Run for results that need not be held whole. It calls fn for each series, in the order of the selection.
 // A series can arrive as several spans with the same labels, no two of which have a value at the same
 // step. A span is valid until fn returns.
 func EachSpan(ctx context.Context, q *Query, fn func(*Span) error) (*Result, error) {
-	return eachSpan(ctx, q, false, withLabels(fn))
+	return eachSpan(ctx, q, func(ev *evaluation, span *Span, s *series) error {
+		span.Labels = ev.prepared.labelsOf(s)
+		return fn(span)
+	})
 }
 
 // EachIdentifiedSpan is like EachSpan, but leaves Span.Labels empty, so that fn can avoid decoding them.
 func EachIdentifiedSpan(ctx context.Context, q *Query, fn func(*Span, Identity) error) (*Result, error) {
-	return eachSpan(ctx, q, false, func(_ *evaluation, span *Span, s *series) error { return fn(span, Identity{s}) })
+	return eachSpan(ctx, q, func(_ *evaluation, span *Span, s *series) error { return fn(span, Identity{s}) })
 }
 
 // Identity gives access to the labels of a span, and is valid for as long as the span.
@@ -222,20 +196,10 @@ func (id Identity) Labels() labels.Labels { return id.s.labels() }
 // spanFunc receives a span without labels, and its series.
 type spanFunc func(*evaluation, *Span, *series) error
 
-func withLabels(fn func(*Span) error) spanFunc {
-	return func(ev *evaluation, span *Span, s *series) error {
-		span.Labels = ev.prepared.labelsOf(s)
-		return fn(span)
-	}
-}
-
-func eachSpan(ctx context.Context, q *Query, merge bool, fn spanFunc) (*Result, error) {
+func eachSpan(ctx context.Context, q *Query, fn spanFunc) (*Result, error) {
 	var span Span
 	called := false
-	return run(ctx, q, false, func(ctx context.Context, ev *evaluation, root node, g grid) error {
-		if merge {
-			root = ev.merged(root, g)
-		}
+	return run(ctx, q, false, func(ctx context.Context, ev *evaluation, root node, _ grid) error {
 		if called { // the evaluation has restarted
 			return unsupported("a restart after the first result")
 		}
@@ -250,7 +214,7 @@ func eachSpan(ctx context.Context, q *Query, merge bool, fn spanFunc) (*Result, 
 	})
 }
 
-// Absent reports whether a value that Each gives stands for none.
+// Absent reports whether a value of a Span stands for none.
 func Absent(v float64) bool { return isAbsent(v) }
 
 // drainFunc pulls the series of an expression.

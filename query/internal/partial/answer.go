@@ -206,14 +206,9 @@ func (a *Answer) append(dst []byte, op Op, put labelsEncoder) []byte {
 	return putLast(dst, a.Cost.Metered)
 }
 
-// ParseAnswer decodes the answer to a request for op over some steps. It makes no more
-// than maxPoints points. The error is ErrMalformed.
-func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
-	return ParseAnswerWithin(&budget.Meter{}, b, op, steps, maxPoints)
-}
-
-// ParseAnswerWithin is ParseAnswer that charges memory for the groups and candidates.
-func ParseAnswerWithin(memory *budget.Meter, b []byte, op Op, steps, maxPoints int) (*Answer, error) {
+// ParseAnswer decodes the response to a request for op over some steps. It decodes at most maxPoints points, and
+// charges memory for the groups and candidates. The error for invalid input is ErrMalformed.
+func ParseAnswer(memory *budget.Meter, b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	return (&decoder{Reader: varint.Reader{B: b}}).answer(memory, op, steps, maxPoints)
 }
 

@@ -173,7 +173,7 @@ func (r *ReceivedLabels) Known() []DictionaryID {
 	return known
 }
 
-// Parse is ParseAnswerWithin for the responses of all nodes to a request, which may be numbered. It keeps only the
+// Parse is ParseAnswer for the responses of all nodes to a request, which may be numbered. It keeps only the
 // dictionaries that they use.
 func (r *ReceivedLabels) Parse(memory *budget.Meter, responses [][]byte, req *Request, maxPoints int) ([]*Answer, error) {
 	earlier := r.dictionaries

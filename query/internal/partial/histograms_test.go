@@ -9,6 +9,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the files in testdata")
@@ -64,14 +66,14 @@ func TestHistogramCodec(t *testing.T) {
 	if err != nil || !bytes.Equal(golden, want.Append(nil, Sum)) {
 		t.Fatalf("the encoding differs from %s: %v", file, err)
 	}
-	if got, err := ParseAnswer(golden, Sum, r.Steps(), 1000); err != nil || !reflect.DeepEqual(got, want) {
+	if got, err := ParseAnswer(&budget.Meter{}, golden, Sum, r.Steps(), 1000); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v, %v", got, want, err)
 	}
-	if _, err := ParseAnswer(golden, Sum, r.Steps(), 3*r.Steps()); err == nil {
+	if _, err := ParseAnswer(&budget.Meter{}, golden, Sum, r.Steps(), 3*r.Steps()); err == nil {
 		t.Error("the limit counts a histogram as one sample")
 	}
 	for n := range golden {
-		if _, err := ParseAnswer(golden[:n], Sum, r.Steps(), 1000); err == nil {
+		if _, err := ParseAnswer(&budget.Meter{}, golden[:n], Sum, r.Steps(), 1000); err == nil {
 			t.Errorf("accepted the first %d bytes", n)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 func sampleRequest(op Op) *Request {
@@ -68,11 +70,11 @@ func TestCodec(t *testing.T) {
 			t.Fatalf("%+v, want %+v, %v", got, r, err)
 		}
 		a := fold(r, []float64{1, math.Copysign(0, -1), math.Float64frombits(value.StaleNaN), 0.1, 5}, []float64{1e17, math.Float64frombits(value.StaleNaN)})
-		got, err := ParseAnswer(a.Append(nil, op), op, r.Steps(), 1000)
+		got, err := ParseAnswer(&budget.Meter{}, a.Append(nil, op), op, r.Steps(), 1000)
 		if err != nil || !reflect.DeepEqual(got, a) {
 			t.Fatalf("%v: %+v, want %+v, %v", op, got, a, err)
 		}
-		if _, err := ParseAnswer(a.Append(nil, op), op, r.Steps(), r.Steps()-1); err == nil {
+		if _, err := ParseAnswer(&budget.Meter{}, a.Append(nil, op), op, r.Steps(), r.Steps()-1); err == nil {
 			t.Error("more points than allowed")
 		}
 	}
@@ -85,11 +87,11 @@ func TestCodec(t *testing.T) {
 	if got, err := ParseRequest(r.Append(nil)); err != nil || !reflect.DeepEqual(got, r) {
 		t.Errorf("%+v, want %+v, %v", got, r, err)
 	}
-	if got, err := ParseAnswer(traced.Append(nil, Sum), Sum, r.Steps(), 1000); err != nil || !reflect.DeepEqual(got, traced) {
+	if got, err := ParseAnswer(&budget.Meter{}, traced.Append(nil, Sum), Sum, r.Steps(), 1000); err != nil || !reflect.DeepEqual(got, traced) {
 		t.Errorf("%+v, want %+v, %v", got, traced, err)
 	}
 	a := &Answer{Unfit: "why"}
-	if got, err := ParseAnswer(a.Append(nil, Sum), Sum, 1, 1); err != nil || got.Unfit != "why" {
+	if got, err := ParseAnswer(&budget.Meter{}, a.Append(nil, Sum), Sum, 1, 1); err != nil || got.Unfit != "why" {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for _, bad := range []func(*Request){
@@ -205,14 +207,14 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(byte(Sum), (&Answer{Unfit: "x"}).Append(nil, Sum))
 	f.Fuzz(func(t *testing.T, op byte, b []byte) {
 		r := sampleRequest(Op(op)%BottomK + 1)
-		a, err := ParseAnswer(b, r.Op, r.Steps(), 100)
+		a, err := ParseAnswer(&budget.Meter{}, b, r.Op, r.Steps(), 100)
 		if err != nil {
 			return
 		}
-		if again, err := ParseAnswer(a.Append(nil, r.Op), r.Op, r.Steps(), 100); err != nil || len(again.Groups) != len(a.Groups) {
+		if again, err := ParseAnswer(&budget.Meter{}, a.Append(nil, r.Op), r.Op, r.Steps(), 100); err != nil || len(again.Groups) != len(a.Groups) {
 			t.Fatal(err)
 		}
-		other, err := ParseAnswer(b, r.Op, r.Steps(), 100)
+		other, err := ParseAnswer(&budget.Meter{}, b, r.Op, r.Steps(), 100)
 		if err != nil {
 			t.Fatal(err)
 		}

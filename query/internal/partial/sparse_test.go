@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 func extendedRequest(op Op) *Request {
@@ -45,13 +47,13 @@ func TestExtendedCodec(t *testing.T) {
 			t.Errorf("%+v, want %+v, %v", got, r, err)
 		}
 		b := want.Append(nil, op)
-		if got, err := ParseAnswer(b, op, r.Steps(), 1000); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := ParseAnswer(&budget.Meter{}, b, op, r.Steps(), 1000); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%v: %+v, want %+v, %v", op, got, want, err)
 		}
-		if _, err := ParseAnswer(b, op, r.Steps()-1, 1000); err == nil {
+		if _, err := ParseAnswer(&budget.Meter{}, b, op, r.Steps()-1, 1000); err == nil {
 			t.Errorf("%v: accepted a value after the last step", op)
 		}
-		if _, err := ParseAnswer(b, op, r.Steps(), 4); err == nil && !op.Ranks() {
+		if _, err := ParseAnswer(&budget.Meter{}, b, op, r.Steps(), 4); err == nil && !op.Ranks() {
 			t.Errorf("%v: accepted more points than allowed", op)
 		}
 		all = append(r.Append(all), b...)

@@ -4,6 +4,6 @@
 // The preview of a drop evaluates rules and panels twice, with query engines whose readers apply the drops to the
 // stored series (dropreader.go, compare.go).
 //
-// The handlers are not in that package because the released option api.Options.Waste also needs them, and package api
-// cannot import from cmd. They keep no state, charge the memory budget of the request, and are safe for concurrent use.
+// The handlers are not in that package because they need the internal packages of the server. They keep no state, charge
+// the memory budget of the request, and are safe for concurrent use.
 package wasteapi

@@ -33,14 +33,6 @@ export function Reader(): JSX.Element {
     document.title = `${page?.title ?? 'Manual'} – Strandline`
     if (page) document.getElementById(p.get('at') ?? '')?.scrollIntoView()
   }, [page, p])
-  useEffect(() => {
-    if (page || name === '' || pages.length === 0) return
-    // The server redirects the names of former pages, but a click within the UI does not request the URL.
-    const requested = location.href
-    fetch(requested).then(response => {
-      if (response.redirected && location.href === requested) location.replace(response.url)
-    }, (e: unknown) => fail(errorMessage(e)))
-  }, [name, pages])
   return <Page>
     {embedded && <p>This embedded server does not include the manual. To read it, run <code>strandline manual {name}</code>.</p>}
     {full && error !== '' && <p class="error" role="alert">{error}</p>}

@@ -37,7 +37,7 @@ var errOtherReduction = errors.New("the retention settings or the policy in effe
 
 // proposedRetention returns the settings that this node would have after the proposal in a request.
 func proposedRetention(current *config.Config, params api.Params) (s config.RetentionSettings, warnings []string, err error) {
-	p := &api.RetentionProposal{Retention: params.Get("retention"), Rules: params.Get("rules"), Config: params.Get("config")}
+	p := &retentionProposal{Retention: params.Get("retention"), Rules: params.Get("rules"), Config: params.Get("config")}
 	s = current.RetentionSettings()
 	if p.Config != "" {
 		if s, warnings, err = current.RetentionWithFile(p.Config); err != nil {
@@ -91,9 +91,9 @@ func (s *Service) retentionDryRun(ctx context.Context, p api.Params) (any, error
 	if err != nil {
 		return nil, err
 	}
-	out := &api.RetentionPreview{Warnings: append(warnings, more...)}
+	out := &RetentionPreview{Warnings: append(warnings, more...)}
 	for i, e := range effects {
-		r := api.RulePreview{Keep: "0", MatchedSeries: e.Matched, Series: e.Series, Samples: e.Samples, Bytes: e.Bytes, Downsampled: e.Downsampled}
+		r := RulePreview{Keep: "0", MatchedSeries: e.Matched, Series: e.Series, Samples: e.Samples, Bytes: e.Bytes, Downsampled: e.Downsampled}
 		if i < len(effects)-1 {
 			r.Match = e.Rule.Selector()
 			if e.Matched == 0 {

@@ -62,7 +62,7 @@ func (s *Service) storageRoutes() []api.Route {
 			Summary: "Count what each retention rule would remove",
 			Role:    auth.Admin, Group: "admin",
 			Params: "retention rules bytes config", Strict: true,
-			Response: api.RetentionPreview{},
+			Response: RetentionPreview{},
 			Data:     s.retentionDryRun, ReadsData: true,
 		},
 		{

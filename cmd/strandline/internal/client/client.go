@@ -23,8 +23,6 @@ type Client struct {
 	URL       string // to which the path of a request is appended; may contain user:password@
 	TokenFile string // contains a bearer token; it is read for each request
 	Header    http.Header
-	// Sign adds other credentials. It is called concurrently.
-	Sign func(*http.Request) error
 	// Timeout is how long the server may be silent. All other durations are derived from it.
 	Timeout time.Duration
 	// Notify receives a message for the user when a request waits or is retried. It is called concurrently.
@@ -71,7 +69,7 @@ type Request struct {
 
 // Derive returns a client with the same settings for another URL and token.
 func (c *Client) Derive(url, tokenFile string) *Client {
-	return &Client{URL: url, TokenFile: tokenFile, Header: c.Header, Sign: c.Sign, Timeout: c.Timeout, Notify: c.Notify}
+	return &Client{URL: url, TokenFile: tokenFile, Header: c.Header, Timeout: c.Timeout, Notify: c.Notify}
 }
 
 // Send sends a request once. The caller must close the body of the response.
@@ -179,9 +177,6 @@ func (c *Client) authorize(req *http.Request) error {
 			return err
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
-	}
-	if c.Sign != nil {
-		return c.Sign(req)
 	}
 	return nil
 }

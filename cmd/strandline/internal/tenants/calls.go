@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 )
 
@@ -17,7 +16,7 @@ const (
 // The calls between nodes.
 var (
 	// callUsage returns the usage of the shards that a node leads.
-	callUsage = httpjson.Call[httpjson.NoQuery, []api.Usage]{Path: "/tenants/usage", Timeout: callTimeout, MemoryPerByte: memoryPerByte}
+	callUsage = httpjson.Call[httpjson.NoQuery, []Usage]{Path: "/tenants/usage", Timeout: callTimeout, MemoryPerByte: memoryPerByte}
 	// callSamples returns the number of samples that each tenant has written through a node.
 	callSamples = httpjson.Call[httpjson.NoQuery, map[string]int64]{Path: "/tenants/samples", Timeout: callTimeout, MemoryPerByte: memoryPerByte}
 )
@@ -25,7 +24,7 @@ var (
 // Calls returns the handlers for the calls of other nodes.
 func (s *Service) Calls() []httpjson.CallHandler {
 	return []httpjson.CallHandler{
-		callUsage.Handle(func(context.Context, httpjson.NoQuery) ([]api.Usage, error) {
+		callUsage.Handle(func(context.Context, httpjson.NoQuery) ([]Usage, error) {
 			local := s.local.Load()
 			if local == nil {
 				return nil, &httpjson.StatusError{Status: http.StatusServiceUnavailable}

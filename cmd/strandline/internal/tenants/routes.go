@@ -15,7 +15,7 @@ func (s *Service) Routes() []api.Route {
 			Summary: "Get the series, sample rate and disk space of each tenant and team",
 			Role:    auth.Read, Admission: api.QueuedSeparately,
 			Strict:   true,
-			Response: []api.Usage{},
+			Response: []Usage{},
 			Data:     s.serveUsage,
 		},
 	})

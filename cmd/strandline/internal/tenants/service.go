@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -30,7 +29,7 @@ type Service struct {
 	Logger  *slog.Logger
 
 	teams atomic.Pointer[Teams]
-	local atomic.Pointer[[]api.Usage] // nil until the first measurement, and after one has failed
+	local atomic.Pointer[[]Usage] // nil until the first measurement, and after one has failed
 }
 
 // ShareRates charges the tenants for their writes to other nodes every second, until ctx is canceled.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -70,18 +69,18 @@ func TestRateLimitIsShared(t *testing.T) {
 }
 
 func TestReportAddsUpNodes(t *testing.T) {
-	row := func(name string, n int) api.Usage {
-		return api.Usage{Kind: "tenant", Name: name, Series: n, SamplesPerSecond: float64(n), Bytes: int64(n)}
+	row := func(name string, n int) Usage {
+		return Usage{Kind: "tenant", Name: name, Series: n, SamplesPerSecond: float64(n), Bytes: int64(n)}
 	}
 	cluster := &pair{&Service{}}
 	s := &Service{Label: "tenant", Cluster: cluster}
-	s.local.Store(&[]api.Usage{row("a", 1), row("b", 2)})
+	s.local.Store(&[]Usage{row("a", 1), row("b", 2)})
 	rows, warnings := s.Report(t.Context())
-	require.Equal(t, []api.Usage{row("b", 2), row("a", 1)}, rows)
+	require.Equal(t, []Usage{row("b", 2), row("a", 1)}, rows)
 	require.Equal(t, []string{"the usage omits the shards that node n2 leads: status 503"}, warnings)
 
-	cluster.peer.local.Store(&[]api.Usage{row("a", 4), row("c", 3)})
+	cluster.peer.local.Store(&[]Usage{row("a", 4), row("c", 3)})
 	rows, warnings = s.Report(t.Context())
-	require.Equal(t, []api.Usage{row("a", 5), row("c", 3), row("b", 2)}, rows)
+	require.Equal(t, []Usage{row("a", 5), row("c", 3), row("b", 2)}, rows)
 	require.Empty(t, warnings)
 }

@@ -11,10 +11,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/wal/clock"
 )
+
+// Usage is what a tenant or team uses in the whole cluster.
+type Usage struct {
+	Kind             string  `json:"kind"` // tenant or team
+	Name             string  `json:"name"`
+	Series           int     `json:"series"` // active series
+	SamplesPerSecond float64 `json:"estimatedSamplesPerSecond"`
+	Bytes            int64   `json:"estimatedBytes"` // in the blocks of one replica
+}
 
 const (
 	// maxTenants is the number of tenants that a node measures. Clients choose the names, so it must be limited.
@@ -43,7 +51,7 @@ func (s *Service) Measure(ctx context.Context) {
 	}
 }
 
-func (s *Service) measure(ctx context.Context) (rows []api.Usage, err error) {
+func (s *Service) measure(ctx context.Context) (rows []Usage, err error) {
 	groups := map[string]Teams{"team": *s.teams.Load(), "tenant": {}}
 	if s.Label != "" {
 		values, err := s.Storage.LargestValues(ctx, s.Label, maxTenants)
@@ -60,7 +68,7 @@ func (s *Service) measure(ctx context.Context) (rows []api.Usage, err error) {
 			if err != nil {
 				return nil, err
 			}
-			rows = append(rows, api.Usage{Kind: kind, Name: name, Series: u.Series, SamplesPerSecond: u.SamplesPerSecond, Bytes: u.Bytes})
+			rows = append(rows, Usage{Kind: kind, Name: name, Series: u.Series, SamplesPerSecond: u.SamplesPerSecond, Bytes: u.Bytes})
 		}
 	}
 	return rows, nil
@@ -68,8 +76,8 @@ func (s *Service) measure(ctx context.Context) (rows []api.Usage, err error) {
 
 // Report returns the usage of the whole cluster by descending number of series, with a warning for each
 // node that is missing.
-func (s *Service) Report(ctx context.Context) (rows []api.Usage, warnings []string) {
-	rows = []api.Usage{}
+func (s *Service) Report(ctx context.Context) (rows []Usage, warnings []string) {
+	rows = []Usage{}
 	if s.Label == "" && len(*s.teams.Load()) == 0 {
 		return rows, nil
 	}
@@ -92,7 +100,7 @@ func (s *Service) Report(ctx context.Context) (rows []api.Usage, warnings []stri
 			index[[2]string{u.Kind, u.Name}], rows = len(rows), append(rows, u)
 		}
 	}
-	slices.SortFunc(rows, func(a, b api.Usage) int {
+	slices.SortFunc(rows, func(a, b Usage) int {
 		return cmp.Or(b.Series-a.Series, cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 	})
 	return rows, warnings

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -24,7 +25,7 @@ func TestUnconfirmedSamplesAreNotStored(t *testing.T) {
 		"start timestamp":  {Series: []model.BatchSeries{{Key: key, To: 1}}, T: []int64{2000}, V: []float64{1}, ST: []int64{1000}},
 		"downsampled data": {Series: []model.BatchSeries{{Key: key, ETo: 1}}, Exemplars: []model.Exemplar{summary.Exemplar()}},
 	} {
-		s := NewSender(t.Context(), Options{Server: server.URL})
+		s := NewSender(t.Context(), Options{Client: &client.Client{URL: server.URL}})
 		require.NoError(t, s.Send(b), name)
 		require.ErrorContains(t, s.Flush(), "did not confirm", name)
 		require.Zero(t, s.Stored(), name)
@@ -42,7 +43,7 @@ func TestTemporaryFailureIsNoConfirmation(t *testing.T) {
 		w.WriteHeader(http.StatusNoContent)
 	}))
 	defer server.Close()
-	s := NewSender(t.Context(), Options{Server: server.URL, Patience: time.Minute})
+	s := NewSender(t.Context(), Options{Client: &client.Client{URL: server.URL}, Patience: time.Minute})
 	defer s.Close()
 	b := &model.Batch{}
 	b.Add(labels.FromStrings("__name__", "m"), time.UnixMilli(1000), 1)

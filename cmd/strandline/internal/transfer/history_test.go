@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -24,7 +25,7 @@ func TestOnlyWaitingForAFlushOutlastsPatience(t *testing.T) {
 			}
 		}))
 		t.Cleanup(server.Close)
-		s := NewSender(t.Context(), Options{Server: server.URL, Lanes: 1, Patience: time.Nanosecond, History: true})
+		s := NewSender(t.Context(), Options{Client: &client.Client{URL: server.URL}, Lanes: 1, Patience: time.Nanosecond, History: true})
 		t.Cleanup(s.Close)
 		require.NoError(t, numbers(0, 1)(t.Context(), s.Send, func(int64) {}))
 		err := s.Flush()

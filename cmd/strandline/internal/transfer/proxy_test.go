@@ -73,7 +73,7 @@ func TestRequestsFitTheBodyLimitOfAProxy(t *testing.T) {
 			}
 			return size > limit
 		})
-		sender := NewSender(t.Context(), Options{Server: url, Lanes: 1})
+		sender := NewSender(t.Context(), Options{Client: &client.Client{URL: url}, Lanes: 1})
 		defer sender.Close()
 		require.NoError(t, sender.Send(b))
 		require.NoError(t, sender.Flush())

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/http"
 	"strings"
 	"sync"
 	"time"
@@ -25,16 +24,13 @@ var ErrRefused = errors.New("the server rejected")
 
 // Options configure a Sender.
 type Options struct {
-	Server string                    // its URL; may hold name:password@
-	Sign   func(*http.Request) error // adds credentials; nil: none
-	Lanes  int                       // requests under way; default 4
+	Client *client.Client // required
+	Lanes  int            // requests in flight; default 4
 	// Patience is how long a request is retried after a network error, a 429 or a 5xx. Default 2m. Until
 	// the server's first response, it is a twentieth of that.
 	Patience time.Duration
 	// History marks the requests as an import, whose old series count against no series limit.
 	History bool
-	// Client, which only the commands can set, replaces Server and Sign.
-	Client *client.Client
 }
 
 // Sender sends batches to a server.
@@ -62,12 +58,9 @@ type Sender struct {
 	}
 }
 
-// NewSender returns a Sender, which must be closed. It ends with ctx.
+// NewSender returns a Sender, which must be closed. It stops when ctx is canceled.
 func NewSender(ctx context.Context, o Options) *Sender {
 	c := o.Client
-	if c == nil {
-		c = &client.Client{URL: o.Server, Sign: o.Sign}
-	}
 	s := &Sender{client: c, importer: remotewrite.NewImporter(c, cmp.Or(o.Patience, c.Patience()), o.History)}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.mu.overlapStart = math.MaxInt64

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -32,7 +33,7 @@ func TestStreamResumes(t *testing.T) {
 	srv := newServer(t, func(int, http.ResponseWriter) int { return 0 })
 	path := filepath.Join(t.TempDir(), "state")
 	run := func(source Stream) error {
-		s := NewSender(t.Context(), Options{Server: srv.URL})
+		s := NewSender(t.Context(), Options{Client: &client.Client{URL: srv.URL}})
 		defer s.Close()
 		state, err := OpenState(path)
 		require.NoError(t, err)
@@ -49,7 +50,7 @@ func TestDroppedSamplesAreNotStored(t *testing.T) {
 		w.Header().Set("X-Strandline-Samples-Dropped", "2")
 		return 0
 	})
-	s := NewSender(t.Context(), Options{Server: srv.URL, Lanes: 1})
+	s := NewSender(t.Context(), Options{Client: &client.Client{URL: srv.URL}, Lanes: 1})
 	defer s.Close()
 	require.NoError(t, (&Run{Sender: s}).Stream(t.Context(), &threeParts{}))
 	require.Equal(t, []int{9, 6}, []int{s.Stored(), s.Dropped()})

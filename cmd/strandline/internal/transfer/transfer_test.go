@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -77,7 +78,7 @@ func numbers(from, to int64) func(context.Context, func(*model.Batch) error, fun
 }
 
 func newRun(t *testing.T, url, state string) *Run {
-	s := NewSender(t.Context(), Options{Server: url + "/", Patience: 10 * time.Second})
+	s := NewSender(t.Context(), Options{Client: &client.Client{URL: url + "/"}, Patience: 10 * time.Second})
 	t.Cleanup(s.Close)
 	st, err := OpenState(state)
 	require.NoError(t, err)
@@ -156,7 +157,7 @@ func TestRefusedInPart(t *testing.T) {
 		return http.StatusBadRequest
 	})
 	r := newRun(t, s.URL, filepath.Join(t.TempDir(), "state"))
-	r.Sender = NewSender(t.Context(), Options{Server: s.URL, Lanes: 1})
+	r.Sender = NewSender(t.Context(), Options{Client: &client.Client{URL: s.URL}, Lanes: 1})
 	defer r.Sender.Close()
 	require.NoError(t, r.Do(t.Context(), []Part{{Name: "x", Read: numbers(0, 2)}}))
 	require.Equal(t, 4, r.Sender.Stored())

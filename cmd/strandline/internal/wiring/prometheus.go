@@ -19,7 +19,7 @@ func (f *prometheusFeature) Start(c *Core) error {
 		Version:           buildInfo(c.o.Version),
 		Notifications:     c.notifications,
 		ExternalLabels:    c.o.ExternalLabels,
-		CurrentRetention:  func() string { return FormatRetention(c.DB.Retention()) },
+		Retention:         func() string { return FormatRetention(c.DB.Retention()) },
 		DownsampledBefore: c.DB.DownsampledBefore,
 		Corruptions:       wal.Damaged,
 		Replayed:          wal.Segments,

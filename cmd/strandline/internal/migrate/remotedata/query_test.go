@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -25,10 +26,10 @@ func TestQueriesAreTheLastResort(t *testing.T) {
 	})
 	server := httptest.NewServer(mux)
 	defer server.Close()
-	_, err := Open(t.Context(), &Options{URL: server.URL, MaxT: hour})
+	_, err := Open(t.Context(), &Options{Client: &client.Client{URL: server.URL}, MaxT: hour})
 	require.ErrorIs(t, err, ErrNoWay, "an import must not lose stale markers and buckets")
 
-	s, err := Open(t.Context(), &Options{URL: server.URL, MaxT: hour, AllowQueries: true})
+	s, err := Open(t.Context(), &Options{Client: &client.Client{URL: server.URL}, MaxT: hour, AllowQueries: true})
 	require.NoError(t, err)
 	require.True(t, s.UsesQueries())
 	require.Equal(t, []model.TimeRange{{MinT: 0, MaxT: hour}}, s.Ranges())

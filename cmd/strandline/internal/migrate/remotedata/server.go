@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	common "github.com/prometheus/common/model"
@@ -34,13 +33,9 @@ var ErrNoWay = errors.New("the server supports neither remote read nor the Victo
 
 // Options say what is read, and where.
 type Options struct {
-	URL        string                    // may hold name:password@ and a path
-	Sign       func(*http.Request) error // adds credentials
-	Match      []*labels.Matcher         // nil: all series
-	MinT, MaxT int64                     // both included, in milliseconds
-
-	// Client, which only the commands can set, replaces URL and Sign.
-	Client *client.Client
+	Client     *client.Client    // required
+	Match      []*labels.Matcher // nil: all series
+	MinT, MaxT int64             // both included, in milliseconds
 
 	SkipExemplars bool
 	// AllowQueries reads a server that supports neither protocol with PromQL. That loses stale markers and the
@@ -81,10 +76,6 @@ func discard(*model.Batch) error { return nil }
 // Open detects the server's protocol and finds the windows that contain samples. It completes the
 // options in place. Samples before 1970 are read only if MinT specifies such a time.
 func Open(ctx context.Context, o *Options) (*Server, error) {
-	o.URL = strings.TrimSuffix(o.URL, "/")
-	if o.Client == nil {
-		o.Client = &client.Client{URL: o.URL, Sign: o.Sign}
-	}
 	s := &Server{o: o, opened: time.Now().UnixMilli()}
 	configErr := s.findExternal(ctx)
 	if client.IsTimeout(configErr) {

@@ -61,7 +61,7 @@ func series(w http.ResponseWriter, r *http.Request) {
 // collect reads all parts.
 func collect(t *testing.T, url string) (times []int64, values map[uint64]bool, described int) {
 	t.Helper()
-	s, err := Open(t.Context(), &Options{URL: url, MinT: math.MinInt64 / 4, MaxT: first + 10_000*step})
+	s, err := Open(t.Context(), &Options{Client: &client.Client{URL: url}, MinT: math.MinInt64 / 4, MaxT: first + 10_000*step})
 	require.NoError(t, err)
 	values = map[uint64]bool{}
 	for _, p := range s.Parts() {
@@ -153,7 +153,7 @@ func TestExemplars(t *testing.T) {
 		})
 		server := httptest.NewServer(mux)
 		defer server.Close()
-		s, err := Open(t.Context(), &Options{URL: server.URL, MaxT: first + count*step})
+		s, err := Open(t.Context(), &Options{Client: &client.Client{URL: server.URL}, MaxT: first + count*step})
 		require.NoError(t, err)
 		var got []model.Exemplar
 		for _, p := range s.Parts() {
@@ -180,7 +180,7 @@ func TestMatchExternal(t *testing.T) {
 	server := httptest.NewServer(mux)
 	defer server.Close()
 	for site, some := range map[string]bool{"here": true, "there": false} {
-		s, err := Open(t.Context(), &Options{URL: server.URL, MaxT: hour, Match: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "site", site)}})
+		s, err := Open(t.Context(), &Options{Client: &client.Client{URL: server.URL}, MaxT: hour, Match: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "site", site)}})
 		require.NoError(t, err)
 		require.Equal(t, some, len(s.Parts()) > 0, site)
 	}
@@ -193,9 +193,9 @@ func TestOpen(t *testing.T) {
 	mux.HandleFunc("/api/v1/export", func(http.ResponseWriter, *http.Request) {})
 	server := httptest.NewServer(mux)
 	defer server.Close()
-	_, err := Open(t.Context(), &Options{URL: server.URL + "/elsewhere", MaxT: first})
+	_, err := Open(t.Context(), &Options{Client: &client.Client{URL: server.URL + "/elsewhere"}, MaxT: first})
 	require.ErrorIs(t, err, ErrNoWay)
-	s, err := Open(t.Context(), &Options{URL: server.URL, MaxT: first - 2*hour})
+	s, err := Open(t.Context(), &Options{Client: &client.Client{URL: server.URL}, MaxT: first - 2*hour})
 	require.NoError(t, err)
 	require.Empty(t, s.Parts())
 }

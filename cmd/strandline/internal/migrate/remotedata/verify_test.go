@@ -81,7 +81,7 @@ func importAll(t *testing.T, h http.Handler) (s *Server, times []int64, incomple
 	t.Helper()
 	server := httptest.NewServer(h)
 	defer server.Close()
-	s, err := Open(t.Context(), &Options{URL: server.URL, MinT: math.MinInt64 / 4, MaxT: math.MaxInt64 / 4})
+	s, err := Open(t.Context(), &Options{Client: &client.Client{URL: server.URL}, MinT: math.MinInt64 / 4, MaxT: math.MaxInt64 / 4})
 	require.NoError(t, err)
 	for _, p := range s.Parts() {
 		err := p.Read(t.Context(), func(b *model.Batch) error { times = append(times, b.T...); return nil }, func(int64) {})

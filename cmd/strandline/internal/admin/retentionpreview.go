@@ -1,31 +1,10 @@
-package api
+package admin
 
 import "time"
 
-// This file has the response types of features below cmd that have been released as part of this package.
-
-// Usage is what a tenant or team uses in the whole cluster.
-type Usage struct {
-	Kind             string  `json:"kind"` // tenant or team
-	Name             string  `json:"name"`
-	Series           int     `json:"series"` // active series
-	SamplesPerSecond float64 `json:"estimatedSamplesPerSecond"`
-	Bytes            int64   `json:"estimatedBytes"` // in the blocks of one replica
-}
-
-// KubernetesObject is the status of a ServiceMonitor, PodMonitor, Probe, ScrapeConfig or PrometheusRule, or of a built-in job.
-type KubernetesObject struct {
-	Kind      string   `json:"kind"`
-	Namespace string   `json:"namespace"` // empty for a built-in job
-	Name      string   `json:"name"`
-	Error     string   `json:"error,omitempty"`    // why the current version of the object is not used
-	Reason    string   `json:"reason,omitempty"`   // the class of Error, as in strandline_kubernetes_object_invalid
-	Warnings  []string `json:"warnings,omitempty"` // about fields that have no effect or are probably mistakes, and targets that are not scraped
-}
-
-// RetentionProposal is the input of a retention dry run, in the syntax of the settings. An empty
+// retentionProposal is the input of a retention dry run, in the syntax of the settings. An empty
 // field selects the server's own setting.
-type RetentionProposal struct {
+type retentionProposal struct {
 	Retention string // a duration
 	Rules     string // a YAML list
 	// Config is a configuration file with only retention settings. It replaces the server's file, so the
