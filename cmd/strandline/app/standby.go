@@ -108,9 +108,6 @@ func (s *services) startStandby() (err error) {
 		Now:          env.clock().Now,
 		Logger:       env.log,
 		Registerer:   env.reg,
-		BasicSettings: func() map[string]string {
-			return map[string]string{"retention": wiring.FormatRetention(s.store.db.Retention()), "replica-label": env.cfg.ReplicaLabel, "tenant-label": env.cfg.TenantLabel}
-		},
 	}
 	if node := s.store.cluster; node != nil {
 		o.Leads = node.LeadsMetadata

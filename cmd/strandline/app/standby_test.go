@@ -471,7 +471,7 @@ func TestStandbyRejectsAnotherStoreWithData(t *testing.T) {
 // checkpoint returns the counter that a side reports to its peer.
 func (s *standbySide) checkpoint() int {
 	s.t.Helper()
-	req, err := http.NewRequestWithContext(s.t.Context(), "POST", s.url+"/api/v1/standby/exchange", strings.NewReader(`{"from":{"version":1}}`))
+	req, err := http.NewRequestWithContext(s.t.Context(), "POST", s.url+"/api/v1/standby/exchange", strings.NewReader(`{"from":{"version":1,"acceptsLost":true}}`))
 	require.NoError(s.t, err)
 	req.Header.Set("Authorization", "Bearer shared")
 	req.Close = true

@@ -39,7 +39,6 @@ func TestRestoredStoreStopsOnlyForNewerData(t *testing.T) {
 	}{
 		"newer standby":               {fresh, new(backupTime), newer, Standby, false},
 		"standby with a normal lag":   {fresh, new(backupTime), orphan(Standby, new(backupTime-15_000)), Standby, false},
-		"standby of release 0.7.0":    {fresh, new(backupTime), orphan(Standby, nil), Standby, false},
 		"unknown time of the backup":  {fresh, new(int64(0)), older, Standby, false},
 		"copy next to a working pair": {fresh, new(backupTime), &healthy, Standby, false},
 		"older standby":               {fresh, new(backupTime), older, Primary, true},

@@ -27,6 +27,9 @@ const (
 	errBacklogBusy = unavailableError("the primary is still storing other parts of the backlog; retry later")
 	// errRolledBack rejects data while either side is RolledBack.
 	errRolledBack = unavailableError("one side of the standby pair has returned to an earlier state; run `strandline standby` on either side")
+	// errOutdatedPeer rejects the messages, responses and samples of a side that runs an unsupported release. Both sides report it.
+	errOutdatedPeer = unavailableError("one side of the standby pair runs a version of strandline older than 0.8.0, " +
+		"which cannot be paired with versions after 0.8.0; upgrade that side to 0.8.0 first")
 	// errDiverged replaces ErrStandby on a side that must not simply be promoted.
 	errDiverged = unavailableError("this side of the standby pair is read-only, because its data differs from that of the other side, as after a restore; " +
 		"run `strandline standby` on either side for the remedy")

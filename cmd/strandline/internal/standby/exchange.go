@@ -30,21 +30,29 @@ type report struct {
 	Sent       received        `json:"sent"`
 	Settings   sharedSettings  `json:"sharedSettings,omitzero"`
 	Retention  []retentionRule `json:"retention,omitempty"`
-	// BasicSettings are the only settings that release 0.6.0 reports and compares.
-	BasicSettings map[string]string `json:"settings,omitempty"`
-	// AcceptsLost means that this node supports message.Lost, which release 0.6.0 ignores.
+	// AcceptsLost is always set. Without it, release 0.8.0 does not send message.Lost.
 	AcceptsLost bool `json:"acceptsLost,omitempty"`
-	// CompleteUntil is received.Until of a standby. It is nil for other roles, and for releases before 0.8.0.
+	// CompleteUntil is received.Until of a standby. It is nil for other roles.
 	CompleteUntil *int64 `json:"completeUntil,omitempty"`
 	// ReachesPeer means that the store at this side's URL is its peer, and responds.
 	ReachesPeer bool `json:"reachesPeer,omitempty"`
 }
 
+// check returns an error if this side cannot exchange data with the sender of a report.
 func (r *report) check() error {
 	if r.Version != formatVersion {
 		return fmt.Errorf("version %d of the standby protocol is not supported; run the same release on both sides", r.Version)
 	}
+	if r.isOutdated() {
+		return errOutdatedPeer
+	}
 	return nil
+}
+
+// isOutdated reports whether a report is known to come from a release before 0.8.0. Release 0.6.0 omits AcceptsLost, and
+// a standby of release 0.7.0 omits CompleteUntil. In its other roles, release 0.7.0 sends the same reports as 0.8.0.
+func (r *report) isOutdated() bool {
+	return !r.AcceptsLost || r.Role == Standby && r.CompleteUntil == nil
 }
 
 // message is the body of a request to exchangePath.
@@ -91,6 +99,10 @@ type contact struct {
 
 func (c *contact) isUnreachable() bool { return c.failures >= unreachableAfter }
 
+// isPeerOutdated reports whether the last response was rejected because of the peer's release. No samples are exchanged
+// then, because deletions and documents are not. They stay pending in the sender's cursors.
+func (c *contact) isPeerOutdated() bool { return errors.Is(c.err, errOutdatedPeer) }
+
 // mayBeDown is isUnreachable, unless the settings of the pair are the cause.
 func (c *contact) mayBeDown() bool {
 	_, isSetup := errors.AsType[setupError](c.err)
@@ -122,7 +134,6 @@ func (s *Service) report() report {
 		Sent:          sent,
 		Settings:      sharedSettings{Digest: s.settings.Load().Digest},
 		Retention:     retentionRulesOf(s.o.DB.Retention()),
-		BasicSettings: s.basicSettings(),
 		AcceptsLost:   true,
 		CompleteUntil: completeUntil,
 		ReachesPeer:   last.failures == 0 && v.isPairedWith(last.peer.identity),

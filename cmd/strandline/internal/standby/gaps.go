@@ -31,17 +31,14 @@ func (s *Service) loadLosses() (l losses) {
 }
 
 // sendLosses turns the losses of this side into gaps in the cursors of the peer, which can send these periods again.
-func (l *leader) sendLosses(ctx context.Context, peer report) error {
+func (l *leader) sendLosses(ctx context.Context) error {
 	lost := l.loadLosses()
-	if len(lost.periods) == 0 || !peer.AcceptsLost {
+	if len(lost.periods) == 0 {
 		return nil
 	}
-	response, err := l.peer.send(ctx, &message{From: l.report(), Lost: lost.periods})
-	if err != nil {
+
+	if _, err := l.peer.send(ctx, &message{From: l.report(), Lost: lost.periods}); err != nil {
 		return fmt.Errorf("send the periods of lost samples: %w", err)
-	}
-	if !response.AcceptsLost { // Another node of that side has responded.
-		return nil
 	}
 	return l.o.DB.ChangeRecords(ctx, &lost.removal)
 }
@@ -65,7 +62,7 @@ func (s *Service) gapProblems(v *view, last *contact) (problems []string) {
 	}
 	if lost := s.loadLosses().periods; len(lost) > 0 {
 		problems = append(problems, "this side has lost samples"+between(lost)+
-			" in a recovery; when the other side is reachable and runs this release, run `strandline resend standby-peer` there")
+			" in a recovery; when the other side is reachable, run `strandline resend standby-peer` there")
 	}
 	return problems
 }

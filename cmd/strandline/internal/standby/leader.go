@@ -85,12 +85,12 @@ func (l *leader) step(ctx context.Context) error {
 	case last.err != nil || !v.isPairedWith(last.peer.identity) || last.peer.accepts(v.identity) != nil:
 		return nil
 	case v.Role == Standby:
-		return errors.Join(l.recordReceived(ctx, v, last.peer.Sent), l.sendLosses(ctx, last.peer))
+		return errors.Join(l.recordReceived(ctx, v, last.peer.Sent), l.sendLosses(ctx))
 	case v.Role == Demoted:
 		return l.finishDemotion(ctx, v)
 	}
 	_, err := l.sendDocuments(ctx, v)
-	return errors.Join(err, l.sendDeletions(ctx, v), l.sendLosses(ctx, last.peer), l.replaceOmittedResults(ctx, last.peer))
+	return errors.Join(err, l.sendDeletions(ctx, v), l.sendLosses(ctx), l.replaceOmittedResults(ctx, last.peer))
 }
 
 // seal ends the backlog of a demoted side.

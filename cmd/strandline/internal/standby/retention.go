@@ -55,9 +55,7 @@ func (s *Service) withoutExpired(ctx context.Context, b *model.Batch, activeFrom
 		return nil, errPeerUnconfirmed
 	}
 	others := slices.DeleteFunc(slices.Clone(rejected), isTooOld)
-	if sender.Retention == nil { // Release 0.6.0 does not report it.
-		return others, nil
-	}
+
 	var retained model.Batch
 	var positions []int // in b
 	for _, r := range rejected {

@@ -19,7 +19,6 @@ func TestOnlySamplesThatTheSenderKeepsAreGaps(t *testing.T) {
 	}{
 		"the same retention":  {sender: retentionRulesOf(engine.RetentionSettings{Retention: time.Hour})},
 		"a shorter retention": {sender: retentionRulesOf(engine.RetentionSettings{Retention: time.Minute})},
-		"an unknown one":      {},
 		"a longer retention":  {sender: retentionRulesOf(engine.RetentionSettings{Retention: 3 * time.Hour}), rejected: []int{0, 1}},
 		"a rule": {
 			sender:   retentionRulesOf(engine.RetentionSettings{Retention: time.Hour, Rules: []model.RetentionRule{keptLonger}}),

@@ -24,6 +24,10 @@ const backlogWait = 10 * time.Second
 // A primary admits one request at a time, because it reads each series of a backlog before it writes it. The nodes of a
 // former primary would otherwise take all capacity for writes, and the CPU time and memory of scrapes and rules.
 func (s *Service) admitSamples(sender identity, maxWait time.Duration) (release func(), _ error) {
+	if s.contact.Load().isPeerOutdated() {
+		return nil, errOutdatedPeer
+	}
+
 	release = func() {}
 	if s.view.Load().Role == Primary {
 		select {
@@ -49,6 +53,8 @@ func (c sampleClient) Do(r *http.Request) (*http.Response, error) {
 	last := c.contact.Load()
 	v := c.view.Load()
 	switch {
+	case last.isPeerOutdated():
+		return nil, last.err
 	case !v.isPairedWith(last.peer.identity):
 		return nil, cmp.Or(last.err, errPeerUnconfirmed)
 	case v.RolledBack || v.isBehind(&last.peer):

@@ -46,8 +46,6 @@ type Options struct {
 	// Targets returns the labels of the targets that this side scrapes, and RuleGroups the groups that it evaluates.
 	Targets    func(context.Context) ([]labels.Labels, error)
 	RuleGroups func() []rules.GroupSpec
-	// BasicSettings returns a new map with the settings that release 0.6.0 compares, in the format of that release.
-	BasicSettings func() map[string]string
 	// Promoted is called before this node starts to work after a promotion. Samples may be missing since the given time.
 	Promoted   func(missingSince time.Time)
 	Now        func() time.Time // must agree with the other nodes

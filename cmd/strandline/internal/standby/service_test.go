@@ -19,11 +19,10 @@ func newPairedService(t *testing.T) *Service {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	s, err := New(t.Context(), Options{
-		DB:            db,
-		Now:           time.Now,
-		Logger:        slog.New(slog.DiscardHandler),
-		Registerer:    prometheus.NewRegistry(),
-		BasicSettings: func() map[string]string { return map[string]string{"tenant-label": "team"} },
+		DB:         db,
+		Now:        time.Now,
+		Logger:     slog.New(slog.DiscardHandler),
+		Registerer: prometheus.NewRegistry(),
 	})
 	require.NoError(t, err)
 	require.NoError(t, s.update(t.Context(), func(own state) state {

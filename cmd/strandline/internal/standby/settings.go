@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/strandline-db/strandline/cluster"
@@ -35,7 +33,7 @@ func (known sharedSettings) updatedBy(next sharedSettings) sharedSettings {
 	return sharedSettings{Values: known.Values} // A difference stays reported until the next response has the values.
 }
 
-// settingProblems describes each setting that differs from that of the peer. Release 0.6.0 reports no such settings.
+// settingProblems describes each setting that differs from that of the peer.
 func (s *Service) settingProblems(peer sharedSettings) (problems []string) {
 	own := s.settings.Load()
 	if own.Digest == peer.Digest {
@@ -48,31 +46,6 @@ func (s *Service) settingProblems(peer sharedSettings) (problems []string) {
 			text += "; if the standby has deleted samples meanwhile, send them again with `strandline resend standby-peer --start TIME` on the primary"
 		}
 		problems = append(problems, text)
-	}
-	return problems
-}
-
-// basicSettings returns Options.BasicSettings without the allowed differences, which SetSettings has not received.
-func (s *Service) basicSettings() map[string]string {
-	compared := s.settings.Load().Values
-	values := s.o.BasicSettings()
-	maps.DeleteFunc(values, func(name, _ string) bool { return compared[name].Digest == "" })
-	if compared["retention-bytes"].Digest == "" { // The value of retention includes it.
-		delete(values, "retention")
-	}
-	return values
-}
-
-// basicSettingProblems is settingProblems for a peer that runs release 0.6.0.
-func (s *Service) basicSettingProblems(peer *report) (problems []string) {
-	if peer.Settings.Digest != "" {
-		return nil
-	}
-	own := s.basicSettings()
-	for _, name := range slices.Sorted(maps.Keys(own)) {
-		if other, found := peer.BasicSettings[name]; found && other != own[name] {
-			problems = append(problems, fmt.Sprintf("the two sides differ in %s: %q on this side; %q on the other side; give both sides the same value", name, own[name], other))
-		}
 	}
 	return problems
 }

@@ -91,7 +91,6 @@ func (s *Service) problems(v *view, last *contact) (problems []problem) {
 		add(condition.StandbyDiffers, "the other side"+lacksDeletions)
 	}
 	add(condition.StandbyDiffers, s.settingProblems(last.settings)...)
-	add(condition.StandbyDiffers, s.basicSettingProblems(&last.peer)...)
 	return problems
 }
 

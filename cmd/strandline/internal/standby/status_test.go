@@ -2,7 +2,6 @@ package standby
 
 import (
 	"context"
-	"encoding/json"
 	"net/url"
 	"testing"
 	"time"
@@ -97,23 +96,4 @@ func TestDiscardedChangeStaysInTheStatusAfterItsAlert(t *testing.T) {
 	p.now = p.now.Add(20 * time.Minute)
 	require.Empty(t, s.Problems())
 	require.Len(t, s.Status().Problems, 1)
-}
-
-func TestBasicSettingsAreComparedWithAnEarlierRelease(t *testing.T) {
-	s := newPairedService(t)
-	s.SetSettings(map[string]cluster.Setting{"tenant-label": {Digest: "1"}})
-	sent, err := json.Marshal(s.report())
-	require.NoError(t, err)
-	require.Contains(t, string(sent), `"settings":{"tenant-label":"team"}`)
-
-	receive := func(label string) []string {
-		var peer report
-		require.NoError(t, json.Unmarshal([]byte(`{"id":"peer","settings":{"tenant-label":"`+label+`"}}`), &peer))
-		s.contact.Store(&contact{peer: peer})
-		return s.Status().Problems
-	}
-	require.Empty(t, receive("team"))
-	require.Len(t, receive("other"), 1)
-	s.SetSettings(nil)
-	require.Empty(t, receive("other"), "an allowed difference")
 }

@@ -51,9 +51,9 @@ type view struct {
 type received struct {
 	At      int64  `json:"at"`
 	Until   int64  `json:"until"`            // see forward.PeerProgress
-	Behind  *int64 `json:"behind,omitempty"` // likewise; release 0.6.0 does not report it
+	Behind  *int64 `json:"behind,omitempty"` // likewise; nil in a record that release 0.6.0 has stored
 	HasGaps bool   `json:"hasGaps,omitempty"`
-	// Gaps are the periods of HasGaps. Release 0.6.0 does not report them.
+	// Gaps are the periods of HasGaps. A record that release 0.6.0 has stored lacks them.
 	Gaps []model.TimeRange `json:"gaps,omitempty"`
 
 	Delivered forward.Delivered `json:"delivered,omitempty"`
