@@ -6,24 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
-	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// The calls between nodes.
+// The calls between nodes. The path /scrape/pools is retired, and must not be reused.
 var (
 	// These are sent to the leader, which knows the nodes that scrape, and return the data of all nodes.
 	callTargets  = newCall[api.TargetQuery, targetReport]("/scrape/targets")
 	callMetadata = newCall[api.TargetMetadataQuery, []api.TargetMetadata]("/scrape/metadata")
-	callPools    = newCall[httpjson.NoQuery, []string]("/scrape/pools") // only sent by earlier releases
 
 	// These are sent by the leader, and return the data of one node.
 	callLocalTargets  = newCall[api.TargetQuery, targetReport]("/scrape/local-targets")
@@ -42,7 +38,6 @@ func (s *Scraper) Calls() []httpjson.CallHandler {
 	handlers := []httpjson.CallHandler{
 		callTargets.Handle(s.allTargets),
 		callMetadata.Handle(s.allMetadata),
-		callPools.Handle(func(context.Context, httpjson.NoQuery) ([]string, error) { return s.Pools(), nil }),
 		callLocalTargets.Handle(s.localTargets),
 		callLocalMetadata.Handle(s.localMetadata),
 		callLocalSkipped.Handle(func(context.Context, httpjson.NoQuery) ([]labels.Labels, error) { return s.skips.identities(), nil }),
@@ -77,22 +72,7 @@ func onLeader[Q, R any](ctx context.Context, s *Scraper, call httpjson.Call[Q, R
 		case rejected == nil:
 			return out, fmt.Errorf("cannot reach the node that assigns the targets, which is the leader of the metadata group; "+
 				"check that a quorum of nodes is running with `strandline cluster status` (cause: %w)", err)
-		case rejected.Status == http.StatusNotFound:
-			return out, fmt.Errorf("%w: the leader of the metadata group runs a release that cannot scrape; upgrade it", model.ErrUnavailable)
 		}
 		return out, fmt.Errorf("the leader of the metadata group responded with %w", err)
 	})
-}
-
-// leaderCheckInterval is how often a node verifies that the leader is able to scrape.
-const leaderCheckInterval = 10 * time.Second
-
-// watchLeader logs a warning while the leader is unreachable or runs a release that cannot scrape.
-func (s *Scraper) watchLeader(ctx context.Context) {
-	logged := rate.Sometimes{Interval: time.Minute}
-	for clock.Sleep(ctx, clock.Real{}, leaderCheckInterval) {
-		if _, err := s.Targets(ctx, api.TargetQuery{}); err != nil && ctx.Err() == nil {
-			logged.Do(func() { s.o.Logger.Warn("failed to verify that the scrape jobs are running", "err", err) })
-		}
-	}
 }

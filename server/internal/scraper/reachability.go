@@ -34,7 +34,7 @@ const (
 	maxRechecks     = 16
 )
 
-// callDial reports whether a node can connect to the address of one of its targets. The previous release lacks it.
+// callDial reports whether a node can connect to the address of one of its targets.
 var callDial = httpjson.Call[string, bool]{Path: "/scrape/dial"}
 
 // reachability finds the addresses that only other nodes can connect to. It is safe for concurrent use.

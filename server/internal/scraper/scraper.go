@@ -173,7 +173,7 @@ func New(o Options) *Scraper {
 	s.inheritWarnings.Interval = time.Minute
 	s.saveWarnings.Interval = time.Minute
 	s.clockWarnings.Interval = time.Minute
-	s.config.Store(&promconfig.Config{Digests: map[string]uint64{}})
+	s.config.Store(&promconfig.Config{})
 	s.endpoints.Store(&endpointIndex{})
 	s.memory = newMemoryBudget(o.MemoryBytes)
 	s.providers = providers.NewFactory(o.Registerer, o.UserAgent, s.memory.targetLimit/2, o.Dial) // as for the response of a target
@@ -254,7 +254,6 @@ func (s *Scraper) start() (err error) {
 	wg.Go(func() { s.forwardTargets(ctx, latest) })
 	wg.Go(func() { s.watchMemory(ctx) })
 	if s.o.Cluster != nil {
-		wg.Go(func() { s.watchLeader(ctx) })
 		wg.Go(func() { s.watchSkippedOfPeers(ctx) })
 	}
 	if s.o.Placement != nil {

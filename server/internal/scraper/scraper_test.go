@@ -335,7 +335,7 @@ func FuzzServeForwarded(f *testing.F) {
 	f.Add(`{"Matchers": [{"Type": 9}], "Limit": 1}`)
 	mux := httpjson.NewCallMux(New(Options{}).Calls())
 	f.Fuzz(func(t *testing.T, query string) {
-		for _, path := range []string{callTargets.Path, callMetadata.Path, callPools.Path, callLocalTargets.Path, callLocalMetadata.Path} {
+		for _, path := range []string{callTargets.Path, callMetadata.Path, callLocalTargets.Path, callLocalMetadata.Path} {
 			mux.Serve(t.Context(), path, query)
 		}
 	})

@@ -227,6 +227,6 @@ func (s *Scraper) watchSkippedOfPeers(ctx context.Context) {
 }
 
 func (s *Scraper) pollSkippedOfPeers(ctx context.Context) {
-	lists, _, _ := callLocalSkipped.OnPeers(ctx, s.o.Cluster, httpjson.NoQuery{}) // earlier releases reject the call
+	lists, _, _ := callLocalSkipped.OnPeers(ctx, s.o.Cluster, httpjson.NoQuery{})
 	s.skips.ofPeers.Store(new(slices.Concat(lists...)))
 }

@@ -55,12 +55,11 @@ func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets,
 	return &report.Targets, nil
 }
 
-// targetReport has the targets of one node or of all. The previous release sends only Targets.
+// targetReport has the targets of one node or of all.
 type targetReport struct {
 	api.Targets
 	Problems []string
-	Units    int               // number of distinct label sets of the active targets in all pools
-	Jobs     map[string]uint64 // the Digests of the configuration; only read by releases that do not compare settings
+	Units    int // number of distinct label sets of the active targets in all pools
 }
 
 // TargetMetadata implements api.Scraper.
@@ -120,7 +119,8 @@ func (s *Scraper) allMetadata(ctx context.Context, q api.TargetMetadataQuery) ([
 }
 
 func (s *Scraper) localTargets(ctx context.Context, q api.TargetQuery) (targetReport, error) {
-	out, t := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}, Jobs: s.config.Load().Digests}, s.term.Load()
+	out := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}}
+	t := s.term.Load()
 	for _, n := range s.targets.Failures(time.Now()) {
 		out.Problems = append(out.Problems, n.Text)
 	}
