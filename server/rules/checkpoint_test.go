@@ -206,12 +206,17 @@ func TestFileOfBuiltInAlerts(t *testing.T) {
 			"pending instance=b summary=<down> active=-3m0s evaluated=-1m0s unknown=-1m0s",
 		}, describeAlerts(g))
 
-		g.rules[0].alerts.put(alertstate.Entry{Alert: Alert{State: Inactive, Labels: sampleLabels("a"), FiredAt: ago(time.Hour), ResolvedAt: ago(0)}})
+		resolved := Alert{State: Inactive, Labels: sampleLabels("a"), FiredAt: ago(time.Hour), ResolvedAt: ago(0)}
+		g.rules[0].alerts.put(alertstate.Entry{Alert: resolved, EvaluatedAt: ago(0)})
 		g.saveCheckpoint(p.t.Context())
-		text, err := os.ReadFile(file)
-		require.NoError(p.t, err)
-		require.Contains(p.t, string(text), `"seen"`)
-		require.NotContains(p.t, string(text), `"fired"`, "version 0.7.0 would fire the resolved alert again")
+
+		restarted := p.emptyGroup()
+		restarted.makeLocal(restarted.o)
+		states := map[string]State{}
+		for _, e := range restarted.rules[0].alerts.entries() {
+			states[e.Labels.Get("instance")] = e.State
+		}
+		require.Equal(p.t, map[string]State{"a": Inactive, "b": Pending}, states, "a resolved alert must not fire again")
 	})
 }
 

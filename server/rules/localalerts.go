@@ -59,7 +59,9 @@ func (l *localAlerts) resume(e alertstate.Entry) alertstate.Entry {
 
 // check holds the restored alerts of a rule during localWarmUp, if any of them is about this node.
 func (l *localAlerts) check(r *rule, e evidence.Evaluation) *evidence.Check {
-	awaitsResult := func(a alertstate.Entry) bool { return !isShared(a.Labels) && a.StartedAt().Before(l.startedAt) }
+	awaitsResult := func(a alertstate.Entry) bool {
+		return a.IsActive() && !isShared(a.Labels) && a.StartedAt().Before(l.startedAt)
+	}
 	if e.At.Sub(l.startedAt).Abs() < localWarmUp && slices.ContainsFunc(r.alerts.entries(), awaitsResult) {
 		return evidence.Assume(e, l.startedAt)
 	}

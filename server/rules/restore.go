@@ -83,9 +83,6 @@ func (g *group) checkpoint() *checkpoint.Checkpoint {
 		known := len(all)
 		all = slices.DeleteFunc(all, func(e alertstate.Entry) bool { return e.State == Unknown })
 		c.Complete = c.Complete && len(all) == known && !r.lacksStartTimes
-		if g.local != nil { // Version 0.7.0 would restore a resolved alert as firing.
-			all = slices.DeleteFunc(all, func(e alertstate.Entry) bool { return e.State == Inactive })
-		}
 		c.Rules = append(c.Rules, checkpoint.Rule{Name: r.spec.Name, ID: r.id, Alerts: all})
 	}
 	return c

@@ -29,7 +29,7 @@ type Rule struct {
 	Alerts []alertstate.Entry
 }
 
-// element is an alert in the encoding. Version 0.7.0 ignores the elements without a rule, and in a record those that were never sent.
+// element is an alert in the encoding.
 type element struct {
 	Rule         string        `json:"rule,omitempty"`
 	RuleID       string        `json:"id,omitempty"`
