@@ -112,10 +112,7 @@ func (s scopedReader) SelectStreams(ctx context.Context, reqs []*model.SelectReq
 	if err != nil {
 		return nil, err
 	}
-	// Nodes of the previous release do not receive Narrowed, and would misapply Limit if the scope has a matcher on together.
-	if scope.Of(ctx) != nil && slices.ContainsFunc(all, func(req *model.SelectRequest) bool { return slices.Contains(req.Narrowed, together) }) {
-		return model.Streams(s.SelectAll(ctx, reqs))
-	}
+
 	streams, err := model.SelectStreams(ctx, s.r, all, together)
 	if err != nil || len(all) == len(reqs) {
 		return streams, err
