@@ -182,7 +182,7 @@ func writeHealth(w io.Writer, nodes []cluster.NodeStatus) {
 			continue
 		}
 		for _, p := range n.Health.Problems {
-			if p.Cause == "disk" && n.DiskFull { // writeRedundancy reports it, also for older servers
+			if p.Cause == "disk" && n.DiskFull { // writeRedundancy reports it
 				continue
 			}
 			fmt.Fprintf(w, "\nwarning: node %s %s (cause %s, since %s)\n", n.Name, p.Detail, p.Cause, p.Since.Format(time.RFC3339))

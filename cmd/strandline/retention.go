@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/url"
 	"slices"
-	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -45,50 +44,36 @@ the server's flags override the file, and a setting that is absent keeps its rec
 	return cmd
 }
 
-// proposal returns the parameters that describe the proposed settings, and the configuration file if there is one. They
-// include only the retention settings of that file, because it may contain secrets.
-func (f *retentionFlags) proposal() (url.Values, *config.Config, error) {
+// proposal returns the parameters that describe the proposed settings. They include only the retention settings of the
+// configuration file, because it may contain secrets.
+func (f *retentionFlags) proposal() (url.Values, error) {
 	form := url.Values{"retention": {f.retention}}
 	if f.bytes != "" {
 		form.Set("bytes", f.bytes)
 	}
 	if f.file == "" {
-		return form, nil, nil
+		return form, nil
 	}
 
 	data, err := textfile.Read(f.file)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	c, err := config.Load(data, nil)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", f.file, err)
+		return nil, fmt.Errorf("%s: %w", f.file, err)
 	}
 	form.Set("config", c.RetentionYAML())
-	return form, c, nil
+	return form, nil
 }
 
 // dryRun sends the request.
 func (f *retentionFlags) dryRun(ctx context.Context) (*client.Response, error) {
-	const path = "/api/v1/admin/retention/dry_run"
-	form, c, err := f.proposal()
+	form, err := f.proposal()
 	if err != nil {
 		return nil, err
 	}
-
-	a, err := f.Query(ctx, path, form)
-	if c == nil || a == nil || !strings.HasPrefix(a.Error, `unknown parameter "config"`) {
-		return a, err
-	}
-
-	retention := f.retention
-	if retention == "" && c.RetentionSettings().Retention != nil {
-		retention = c.Values()["retention"]
-	}
-	if a, err = f.Query(ctx, path, url.Values{"retention": {retention}, "rules": {c.RetentionRulesYAML()}}); err == nil {
-		a.Warnings = append(a.Warnings, "The server runs an older release, so the result ignores retention-bytes and any flags of the server that override the file.")
-	}
-	return a, err
+	return f.Query(ctx, "/api/v1/admin/retention/dry_run", form)
 }
 
 func runRetention(cmd *cobra.Command, f *retentionFlags) error {

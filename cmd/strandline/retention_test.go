@@ -165,21 +165,3 @@ func TestRetentionConfirmFailsWithOlderServer(t *testing.T) {
 	require.Error(t, err)
 	require.Contains(t, string(out), "run this command against an upgraded node")
 }
-
-// TestRetentionCommandWithOlderServer uses a server that rejects the config parameter.
-func TestRetentionCommandWithOlderServer(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.FormValue("config") != "" {
-			http.Error(w, `{"status":"error","errorType":"bad_data","error":"unknown parameter \"config\": valid parameters are retention, rules"}`, http.StatusBadRequest)
-			return
-		}
-		fmt.Fprintf(w, `{"status":"success","data":{"rules":[{"match":%q,"keep":%q}]}}`, strings.TrimSpace(r.FormValue("rules")), r.FormValue("retention"))
-	}))
-	defer server.Close()
-	file := filepath.Join(t.TempDir(), "config.yml")
-	require.NoError(t, os.WriteFile(file, []byte("retention: 30d\nretention-rules: [{match: slo, keep: 5y}]\n"), 0o600))
-	out, err := exec.Command(binary, "retention", "--server", server.URL, "--config", file).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	require.Contains(t, string(out), `- {match: '{__name__="slo"}', keep: 5y}  30d`)
-	require.Contains(t, string(out), "warning: The server runs an older release")
-}

@@ -2,10 +2,8 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
@@ -77,11 +75,7 @@ func clusterJobs(ctx context.Context, c httpjson.Cluster, local []BackgroundJob)
 	}
 	var warnings []string
 	for _, node := range slices.Sorted(maps.Keys(errs)) {
-		reason := "did not respond"
-		if e, ok := errors.AsType[*httpjson.StatusError](errs[node]); ok && e.Status == http.StatusNotFound {
-			reason = "runs an older version"
-		}
-		warnings = append(warnings, fmt.Sprintf("the jobs of node %s are not listed because it %s", node, reason))
+		warnings = append(warnings, fmt.Sprintf("the jobs of node %s are not listed because it did not respond", node))
 	}
 	return api.Result{Data: all, Warnings: warnings}
 }

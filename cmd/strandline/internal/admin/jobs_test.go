@@ -11,22 +11,18 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// mixedCluster is the cluster of node n1.
-type mixedCluster struct{ httpjson.Cluster }
+// degradedCluster is the cluster of node n1.
+type degradedCluster struct{ httpjson.Cluster }
 
-func (mixedCluster) NodeName() string { return "n1" }
+func (degradedCluster) NodeName() string { return "n1" }
 
-func (mixedCluster) Members() map[string]bool {
-	return map[string]bool{"n1": false, "n2": false, "old": false, "down": false}
+func (degradedCluster) Members() map[string]bool {
+	return map[string]bool{"n1": false, "n2": false, "down": false}
 }
 
-func (mixedCluster) AskNode(ctx context.Context, name, path, query string) (int, []byte, error) {
-	switch name {
-	case "n2":
+func (degradedCluster) AskNode(ctx context.Context, name, path, query string) (int, []byte, error) {
+	if name == "n2" {
 		return 200, []byte(`[{"kind":"scrub","state":"running"}]`), nil
-	case "old":
-		status, body := httpjson.NewCallMux(nil).Serve(ctx, path, query)
-		return status, body, nil
 	}
 	return 0, nil, context.DeadlineExceeded
 }
@@ -34,13 +30,10 @@ func (mixedCluster) AskNode(ctx context.Context, name, path, query string) (int,
 func TestClusterJobs(t *testing.T) {
 	now := time.Unix(100, 0)
 	local := describeJob(budget.JobStatus{Kind: budget.JobHash, State: budget.JobRunning, Since: now.Add(-time.Minute), Done: 1, Total: 4, Bytes: 7}, now)
-	result := clusterJobs(t.Context(), mixedCluster{}, []BackgroundJob{local})
+	result := clusterJobs(t.Context(), degradedCluster{}, []BackgroundJob{local})
 	require.Equal(t, []BackgroundJob{
 		{Node: "n1", Kind: "hash", Shard: new(0), State: "running", Seconds: 60, Progress: new(0.25), MemoryBytes: 7},
 		{Node: "n2", Kind: "scrub", State: "running"},
 	}, result.Data)
-	require.Equal(t, []string{
-		"the jobs of node down are not listed because it did not respond",
-		"the jobs of node old are not listed because it runs an older version",
-	}, result.Warnings)
+	require.Equal(t, []string{"the jobs of node down are not listed because it did not respond"}, result.Warnings)
 }
