@@ -19,8 +19,6 @@ var (
 	ErrForeign = errors.New("the token does not belong to this cluster; use the token from a write response of one of its nodes")
 	// ErrDeclined means that a recovery was not confirmed, and nothing was changed.
 	ErrDeclined = errors.New("not confirmed; nothing was changed")
-	// ErrTLS means that the certificates for connections between nodes cannot be used.
-	ErrTLS = rpc.ErrTLS
 )
 
 // Who leads a group, and who is in it.

@@ -81,11 +81,6 @@ func (g *group) answerChange(ctx context.Context, data []byte) error {
 			return err
 		}
 		f = g.raft.AddVoter(c.Promote, raft.ServerAddress(wire.NodeName(c.Promote)), c.Prev, peers.ChangeWait)
-	case c.Demote != "":
-		if err := g.checkMaySpare(ctx, c.Demote, &c); err != nil {
-			return err
-		}
-		f = g.raft.DemoteVoter(c.Demote, c.Prev, peers.ChangeWait)
 	case c.Remove != "":
 		if err := g.checkMaySpare(ctx, c.Remove, &c); err != nil {
 			return err

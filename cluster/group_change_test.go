@@ -28,7 +28,7 @@ func TestChangeOfMembersSeen(t *testing.T) {
 		if v.Index == 0 {
 			t.Fatal("the leader does not say at which entry the members are those")
 		}
-		if err := leader.membership.Change(t.Context(), 0, &wire.GroupChange{Demote: n.raftID, Prev: v.Index}); err != nil {
+		if err := leader.membership.Change(t.Context(), 0, demotion(v, n.raftID)); err != nil {
 			t.Fatal(err)
 		}
 		if err := leader.membership.Change(t.Context(), 0, &wire.GroupChange{Remove: n.raftID, Prev: v.Index}); err == nil {
@@ -196,4 +196,15 @@ func TestRemovedStaysOut(t *testing.T) {
 			t.Error("a removed node has had itself taken in again")
 		}
 	})
+}
+
+// demotion returns the change that takes the vote of one member.
+func demotion(v *wire.GroupView, id raft.ServerID) *wire.GroupChange {
+	c := &wire.GroupChange{Prev: v.Index}
+	for _, s := range v.Servers {
+		if s.Voter && s.ID != id {
+			c.Voters = append(c.Voters, s.ID)
+		}
+	}
+	return c
 }

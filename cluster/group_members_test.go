@@ -34,7 +34,7 @@ func TestReadyVotes(t *testing.T) {
 				if v.Leader == n.name {
 					return errors.Join(wire.ErrBehind, n.membership.Change(t.Context(), id, &wire.GroupChange{Transfer: "*"}))
 				}
-				return n.membership.Change(t.Context(), id, &wire.GroupChange{Demote: n.raftID, Prev: v.Index})
+				return n.membership.Change(t.Context(), id, demotion(v, n.raftID))
 			})
 			c.await("the vote", func() error {
 				before, err := n.voting(id), n.Ready()

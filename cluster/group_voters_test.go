@@ -258,7 +258,7 @@ func TestJoinWithoutTopologyDoesNotInheritZone(t *testing.T) {
 		c.await("the removal", func() error { return c.first().RemoveNode(t.Context(), name, true) })
 		c.awaitMap("the removal", func(m *placement.Map) bool { return m.Nodes[name].State == placement.StateRemoved })
 		c.await("the join", func() error {
-			_, err := c.first().answerEnter(t.Context(), []byte(`{"name": "`+name+`", "incarnation": "1", "address": "new:1", "shards": 1, "protocol": 2, "level": 11}`))
+			_, err := c.first().answerEnter(t.Context(), []byte(`{"name": "`+name+`", "incarnation": "1", "address": "new:1", "shards": 1, "protocol": 3, "level": 12}`))
 			return err
 		})
 		m := c.awaitMap("the new member", func(m *placement.Map) bool { return m.Nodes[name].Incarnation == "1" })
@@ -271,7 +271,7 @@ func TestJoinRecordsZone(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "abca", Options{}, func(t *testing.T, c *fleet) {
 		c.await("the join", func() error {
-			_, err := c.first().answerEnter(t.Context(), []byte(`{"name": "n5", "incarnation": "1", "address": "n5:1", "shards": 1, "protocol": 2, "level": 11, "topology": {"zone": "b"}}`))
+			_, err := c.first().answerEnter(t.Context(), []byte(`{"name": "n5", "incarnation": "1", "address": "n5:1", "shards": 1, "protocol": 3, "level": 12, "topology": {"zone": "b"}}`))
 			return err
 		})
 		m := c.awaitMap("the new member", func(m *placement.Map) bool { return m.Nodes["n5"].Rev != 0 })

@@ -17,12 +17,6 @@ import (
 // is nearly full. As a leader, it would reject writes that the other replicas can store.
 func (n *Node) wantsNoLeadership() bool { return n.draining.Load() || n.replicas.ReadOnly() }
 
-// declinesLeadership reports whether other nodes must not transfer a leadership to this one. A node of version 0.7.0 does
-// not know that this node's disk is slow, and would return each group for balance as soon as it has received it.
-func (n *Node) declinesLeadership() bool {
-	return n.wantsNoLeadership() || health.HasSlowerDisk(n.Health()[n.name]) && n.anyPeerIgnoresDisks()
-}
-
 // duty returns the duty of the group's leader.
 func (g *group) duty() health.Duty {
 	if g.id == wire.MetaGroup {

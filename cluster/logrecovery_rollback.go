@@ -82,7 +82,7 @@ func (l *lastStart) sameLife(as *lastStart) bool {
 
 // startsSaid is the start history in a greeting.
 type startsSaid struct {
-	Incarnation string     `json:"incarnation,omitempty"` // of the dialing node; empty if it runs an older version
+	Incarnation string     `json:"incarnation,omitempty"` // of the dialing node
 	Starts      []start    `json:"starts,omitempty"`      // of the dialing node; the last one is current
 	Known       *lastStart `json:"known,omitempty"`       // what the dialing node remembers of the peer
 }
@@ -277,8 +277,7 @@ func (lr *logRecovery) watchStarts() {
 	}
 }
 
-// announceLogEnd sends the WAL position to the peers if it differs from announced. Older versions
-// reject the message.
+// announceLogEnd sends the WAL position to the peers if it differs from announced.
 func (lr *logRecovery) announceLogEnd(announced uint64) uint64 {
 	own := lr.n.starts.known()
 	now := lastStart{lr.n.starts.incarnation, own[len(own)-1]}

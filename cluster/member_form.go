@@ -68,22 +68,35 @@ func (b *bootstrap) attempt(ctx context.Context, me *self) (waits []string, _ er
 	if err := b.checkAgreed(me); err != nil {
 		return nil, err
 	}
-	formed, unformed, err := b.greetPeers(ctx)
+	found, err := b.greetPeers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if len(formed) > 0 && me.Restored != nil {
-		return b.joinRestored(me, formed)
+
+	switch {
+	case len(found.formed) > 0 && me.Restored != nil:
+		return b.joinRestored(me, found.formed)
+	case len(found.formed) > 0:
+		return b.joinFormed(ctx, me, found.formed)
+	case len(found.outdated) > 0: // They may have a cluster, so they must not be excluded like unavailable peers.
+		for _, name := range found.outdated {
+			waits = append(waits, fmt.Sprintf("%s (which %v)", name, errOutdated))
+		}
+		return waits, nil
 	}
-	if len(formed) > 0 {
-		return b.joinFormed(ctx, me, formed)
-	}
-	return b.foundCluster(me, unformed)
+	return b.foundCluster(me, found.unformed)
 }
 
-// greetPeers returns the listed peers that respond: the members of a cluster, and the new nodes by name.
-func (b *bootstrap) greetPeers(ctx context.Context) (formed []self, unformed map[string]helloAnswer, _ error) {
-	unformed = map[string]helloAnswer{}
+// respondingPeers are the listed peers that have responded to a hello. Each is in one of the fields.
+type respondingPeers struct {
+	formed   []self                 // members of a cluster
+	unformed map[string]helloAnswer // new nodes, by name
+	outdated []string               // see node_outdated.go
+}
+
+// greetPeers sends a hello to each listed peer.
+func (b *bootstrap) greetPeers(ctx context.Context) (*respondingPeers, error) {
+	found := &respondingPeers{unformed: map[string]helloAnswer{}}
 	for _, name := range slices.Sorted(maps.Keys(b.opts.Peers)) {
 		if name == b.opts.Name {
 			continue
@@ -91,17 +104,19 @@ func (b *bootstrap) greetPeers(ctx context.Context) (formed []self, unformed map
 		switch peer, err := helloOn(ctx, b.peers.Link(name)); {
 		case err != nil: // its link reports the reason
 		case peer.Name != name:
-			return nil, nil, fmt.Errorf("%w: the node at %s is %q, not %q; check cluster-peers", ErrIdentity, b.opts.Peers[name], peer.Name, name)
+			return nil, fmt.Errorf("%w: the node at %s is %q, not %q; check cluster-peers", ErrIdentity, b.opts.Peers[name], peer.Name, name)
+		case isOutdated(peer.Protocol):
+			found.outdated = append(found.outdated, name)
 		case peer.Cluster == "":
-			unformed[name] = peer
-		case len(formed) > 0 && formed[0].Cluster != peer.Cluster:
-			return nil, nil, fmt.Errorf("%w: node %s belongs to cluster %s, but node %s belongs to %s; check cluster-peers, or stop the node of the old cluster",
-				ErrIdentity, formed[0].Name, formed[0].Cluster, name, peer.Cluster)
+			found.unformed[name] = peer
+		case len(found.formed) > 0 && found.formed[0].Cluster != peer.Cluster:
+			return nil, fmt.Errorf("%w: node %s belongs to cluster %s, but node %s belongs to %s; check cluster-peers, or stop the node of the old cluster",
+				ErrIdentity, found.formed[0].Name, found.formed[0].Cluster, name, peer.Cluster)
 		default:
-			formed = append(formed, peer.self)
+			found.formed = append(found.formed, peer.self)
 		}
 	}
-	return formed, unformed, nil
+	return found, nil
 }
 
 // foundCluster bootstraps a cluster with other new nodes, or returns what it is waiting for.

@@ -43,7 +43,7 @@ func (rc *reconciler) fetchOwnRecord() *placement.NodeRecord {
 		rc.wg.Go(func() {
 			record := &placement.NodeRecord{}
 			if b, err := rc.peers.Link(name).Call(ctx, rpc.KindNode, 0, []byte(rc.opts.Name)); err != nil || json.Unmarshal(b, record) != nil {
-				record = nil // it has no quorum either, or runs a release without this request
+				record = nil // it is down, or has no quorum either
 			}
 			records <- record
 		})

@@ -165,7 +165,7 @@ func (b *bootstrap) joinRestored(me *self, formed []self) (waits []string, _ err
 		case me.Restored.matches(peer.Restored):
 			return nil, b.recordMembers(peer.Members, 0, 0)
 		}
-		// The peer has joined since, or is of an earlier release that bootstraps without comparing the data.
+		// The peer has joined since the bootstrap.
 		waits = append(waits, fmt.Sprintf("a restored node (%s belongs to cluster %s, but its data directory %v)", peer.Name, peer.Cluster, peer.Restored))
 	}
 	return waits, nil

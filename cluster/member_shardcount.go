@@ -8,8 +8,8 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
-// With Options.AutoShards, a new data directory starts with the engine's default number of shards, like that of an
-// older version. That number changes only while the directory is empty:
+// With Options.AutoShards, a new data directory starts with the engine's default number of shards. That number
+// changes only while the directory is empty:
 //
 //  1. At a bootstrap, if every founding node has that option. Each reports the number that it prefers, and all use the
 //     highest. The bootstrap waits until all have the same number, as it does without the option.

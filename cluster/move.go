@@ -29,7 +29,7 @@ func (n *Node) MoveShard(ctx context.Context, shard int, from, to string) error 
 	return n.mover.MoveShard(ctx, shard, from, to)
 }
 
-// SetPlan pauses, resumes or cancels the plan in progress: state is PlanPaused, PlanRunning or PlanCancelling.
+// SetPlan pauses, resumes or cancels the plan in progress: state is placement.PlanPaused, PlanRunning or PlanCancelling.
 // Cancellation rolls back each move in progress, unless its source has left the group or cannot safely get its vote
 // back. Completed moves are kept.
 func (n *Node) SetPlan(ctx context.Context, state placement.PlanState) error {

@@ -68,7 +68,7 @@ type Node struct {
 	liveness      *peers.Liveness
 	settings      *settings.Watcher
 	health        *health.Monitor
-	probed        sync.Map // the probedProcess of each member that supports compact probes
+	probed        sync.Map // the probedProcess of each member that has responded to its latest probe
 	outdated      outdatedMembers
 	conditions    atomic.Pointer[conditionSource]
 	discovered    atomic.Bool // service discovery has synchronized since the start
@@ -308,7 +308,7 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 }
 
 // answeredErrors are the errors that a node recognizes in the responses of its peers. Add new ones at
-// the end, because the position is the error code. Older nodes match the text, which must not change.
+// the end, because the position is the error code. A node that does not know a code matches the start of the text.
 var answeredErrors = []error{
 	wire.ErrLeaderUnreachable, model.ErrUnavailable, model.ErrOverloaded, model.ErrFailed, model.ErrReadOnly, model.ErrLimit, model.ErrConflict,
 	ErrIdentity, wire.ErrBehind, rpc.ErrMessage, model.ErrObjectStore, wire.ErrNeedsObjects, engine.ErrSplit, errRestoring,

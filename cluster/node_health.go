@@ -28,7 +28,6 @@ type (
 
 // The duties for which Node.Penalty ranks nodes.
 const (
-	DutyLead   = health.DutyLead   // leading a shard
 	DutyServe  = health.DutyServe  // receiving client traffic from a load balancer
 	DutyScrape = health.DutyScrape // scraping targets
 	DutyRules  = health.DutyRules  // evaluating rule groups
@@ -67,14 +66,8 @@ type conditionSource struct {
 	since time.Time
 }
 
-// ClockIsWrong reports whether this node's clock differs from the cluster's median by more than 2 seconds. Unlike
+// Now returns the time of this node's clock, or the cluster's median while the two differ by more than 2 seconds. Unlike
 // the health record, it changes immediately when the local clock is set.
-func (n *Node) ClockIsWrong() bool {
-	_, local := n.health.Time()
-	return !local
-}
-
-// Now returns the time of this node's clock, or the cluster's median while ClockIsWrong.
 func (n *Node) Now() time.Time {
 	now, _ := n.health.Time()
 	return now

@@ -199,8 +199,10 @@ func TestWrongClock(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
 		sick := c.nodes["n1"].node
 		s.clock.Store(int64(-5 * time.Minute))
-		require.True(t, sick.ClockIsWrong())
-		require.False(t, c.nodes["n2"].node.ClockIsWrong())
+		_, isLocal := sick.health.Time()
+		require.False(t, isLocal)
+		_, isLocal = c.nodes["n2"].node.health.Time()
+		require.True(t, isLocal)
 		require.WithinDuration(t, time.Now(), sick.Now(), health.ClockTolerance)
 		c.mustWrite("n1", time.Now().Unix(), 10) // by its own clock, these exceed max-future
 		c.checkAll()

@@ -50,7 +50,8 @@ type helloAnswer struct {
 	HistoryFull bool `json:"historyFull,omitempty"`
 	// Health is set only in the response to a member's probe.
 	Health *health.Report `json:"health,omitempty"`
-	// ProbeVersion is the newest probe.Version that the node accepts. It is set with Health.
+	// ProbeVersion is the newest probe.Version that the node accepts. It is set with Health. Release 0.8.0 sends
+	// compact probes only after it has received this.
 	ProbeVersion int `json:"probeVersion,omitempty"`
 }
 

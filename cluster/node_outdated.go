@@ -10,8 +10,9 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// An outdated node runs a release that is older than oldestPeerRelease. It cannot join, and no node joins through it.
-// If it is already a member, it counts as down in both directions, so it cannot stop the other members:
+// An outdated node runs a release that is older than oldestPeerRelease. It cannot join, and no node joins through it
+// or bootstraps a cluster with it. If it is already a member, it counts as down in both directions, so it cannot stop the
+// other members:
 //
 //  1. Its rpc.KindProtocol has an older version, or it responds without that message. The links to it then fail all requests.
 //  2. A probe records that failure, and this node then rejects its requests.
@@ -21,8 +22,8 @@ import (
 
 // The oldest release that can share a cluster with this one, and its wire.ProtocolVersion.
 const (
-	oldestPeerRelease  = "0.7.0"
-	oldestPeerProtocol = 2
+	oldestPeerRelease  = "0.8.0"
+	oldestPeerProtocol = 3
 )
 
 // errOutdated follows the name of an outdated node.

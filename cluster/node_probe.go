@@ -16,11 +16,10 @@ import (
 // the periodic probes. A caller that must not act on an earlier state sends one of its own. Every response reaches
 // the comparison of settings and the limit on series memory. See internal/probe/FORMAT.md.
 
-// probedProcess is a process of another member that supports compact probes.
+// probedProcess is a process of another member whose identity a hello has confirmed.
 type probedProcess struct {
 	life    uint64
 	cluster string // the ID that both nodes had
-	version byte   // the newest that both nodes support
 }
 
 // probe exchanges the current state with another member.
@@ -49,7 +48,6 @@ func (n *Node) probeCompact(ctx context.Context, name string, request probe.Requ
 	}
 	process := stored.(probedProcess)
 
-	request.Version = process.version
 	b, err := n.peers.Link(name).Call(ctx, rpc.KindHello, 0, request.Encode())
 	if err != nil {
 		return probe.Response{}, false, err
@@ -75,22 +73,10 @@ func (n *Node) probeWithHello(ctx context.Context, name string, request probe.Re
 	if hello.Name != name || hello.Cluster != n.identity.get().Cluster || hello.Health == nil {
 		return probe.Response{}, ErrIdentity
 	}
-	if hello.ProbeVersion >= probe.MinVersion {
-		version := byte(min(hello.ProbeVersion, probe.Version))
-		n.probed.Store(name, probedProcess{life: hello.Health.Life, cluster: hello.Cluster, version: version})
-	}
+
+	n.probed.Store(name, probedProcess{life: hello.Health.Life, cluster: hello.Cluster})
 	return probe.Response{Health: *hello.Health, Now: hello.Now, Settings: hello.Settings, FreeSeriesBytes: hello.FreeSeriesBytes,
 		HistoryFull: hello.HistoryFull, Retention: &hello.Retention}, nil
-}
-
-// anyPeerIgnoresDisks reports whether a member is known to run version 0.7.0, whose health records omit slow disks.
-func (n *Node) anyPeerIgnoresDisks() bool {
-	for _, process := range n.probed.Range {
-		if process.(probedProcess).version < probe.VersionFsync {
-			return true
-		}
-	}
-	return false
 }
 
 // probeNow sends a probe in addition to the periodic ones.
@@ -144,7 +130,6 @@ func (n *Node) answerCompactProbe(from string, request probe.Request) ([]byte, e
 	n.health.Receive(from, request.Health)
 	response := probe.Response{Health: n.health.Report(), Now: n.replicas.Now().UnixMilli(), Settings: n.settings.Report(n.name).Revision,
 		FreeSeriesBytes: n.seriesMemory.localFree(), HistoryFull: n.seriesMemory.localHistoryFull()}
-	response.Version = request.Version
 	if request.Retention {
 		response.Retention = n.replicas.RetentionReport()
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cluster/internal/probe"
 	"github.com/strandline-db/strandline/engine"
 )
 
@@ -70,7 +69,7 @@ func TestProbeDetectsAnotherProcess(t *testing.T) {
 		c.await("a probe", func() error { _, err := n1.probeNow(c.ctx, "n3"); return err })
 
 		// The restart may fall between two probes.
-		n1.probed.Store("n3", probedProcess{life: 2, cluster: n1.ClusterID(), version: probe.Version})
+		n1.probed.Store("n3", probedProcess{life: 2, cluster: n1.ClusterID()})
 		response, err := n1.probeNow(c.ctx, "n3")
 		require.NoError(t, err)
 		require.NotZero(t, response.Now)

@@ -12,8 +12,6 @@ type (
 	Setting = settings.Setting
 	// SettingDifference describes a setting that must be equal on all nodes but is not.
 	SettingDifference = settings.Difference
-	// SettingValue is one value of a setting, and the nodes that have it.
-	SettingValue = settings.Value
 )
 
 // CompareSettings returns the differences between the settings of several servers, which are given by name. It is the

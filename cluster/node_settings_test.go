@@ -63,7 +63,7 @@ func TestRollingSettingChange(t *testing.T) {
 
 		time.Sleep(time.Second)
 		c.nodes["n2"].node.SetSettings(retention("1y"))
-		require.Equal(t, []SettingDifference{{Setting: "retention", Since: since, Values: []SettingValue{{Value: "1y", Nodes: []string{"n1", "n2"}}, {Value: "30d", Nodes: []string{"n3"}}}}},
+		require.Equal(t, []SettingDifference{{Setting: "retention", Since: since, Values: []settings.Value{{Value: "1y", Nodes: []string{"n1", "n2"}}, {Value: "30d", Nodes: []string{"n3"}}}}},
 			n3.Status(c.ctx).SettingDifferences, "the status is current")
 		c.awaitDifferences("retention: 1y on n1, n2; 30d on n3")
 

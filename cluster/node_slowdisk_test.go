@@ -119,7 +119,7 @@ func TestEquallySlowDisksMoveNothing(t *testing.T) {
 					}
 					for end := time.Now().Add(15*time.Second + 10*interval); time.Now().Before(end); time.Sleep(time.Second) {
 						for name, record := range s.run("n1").node.Health() {
-							require.Zero(t, record.Penalty(DutyLead), name)
+							require.Zero(t, record.Penalty(health.DutyLead), name)
 						}
 					}
 				}

@@ -76,11 +76,6 @@ func Age(ctx context.Context) time.Duration { return reads.Age(ctx) }
 // Work sets the function that evaluates query fragments on the local shards, for this node and for others.
 func (n *Node) Work(f model.FragmentFunc) { n.reads.Work(f) }
 
-// ServeQueries does nothing.
-//
-// Deprecated: Each node evaluates the queries that it receives.
-func (n *Node) ServeQueries(func(ctx context.Context, request []byte) ([]byte, error)) {}
-
 // Feeder returns a source of feeds of the whole cluster, for use with FeedReader.
 //
 //  1. The samples of a local shard are delivered when the local replica applies them.

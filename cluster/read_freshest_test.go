@@ -162,11 +162,8 @@ func TestRestartedReplicaDefersToCurrentOnes(t *testing.T) {
 		c.awaitOutdated("n1")
 		c.checkRead("n1", Wanted{})
 
-		// An older version uses any node that accepts these requests.
+		// A feed does not compare the replicas, so the restarted one must reject it.
 		n := c.nodes["n1"].node
-		if _, err := n.peers.Call(t.Context(), n.name, rpc.KindSync, 0, wire.PutUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, wire.ErrLeaderUnreachable) {
-			t.Errorf("read from another node: got error %v", err)
-		}
 		all := &model.SelectRequest{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}}
 		if _, err := n.peers.Call(t.Context(), n.name, rpc.KindFeed, 0, wire.PutSelect(wire.PutUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("feed for another node: got error %v", err)

@@ -203,7 +203,7 @@ func (n *Node) answerTerms(data []byte) ([]byte, error) {
 			continue
 		}
 		out = wire.PutUvarints(out, g.raft.CurrentTerm(), g.fsm.consumed())
-		out = wire.PutBool(out, n.declinesLeadership())
+		out = wire.PutBool(out, n.wantsNoLeadership())
 	}
 	return out, nil
 }

@@ -100,11 +100,6 @@ func (n *Node) Holds(shard int) error {
 		ErrRefused, n.name, shard, strings.Join(n.clusterMap.Current().Shards[shard].Replicas, ", "))
 }
 
-// IsMapRecord reports whether a record belongs to the cluster map.
-//
-// Deprecated: The backups of a cluster omit the map without engine.BackupOptions.Skip.
-func IsMapRecord(key string) bool { return strings.HasPrefix(key, placement.Prefix) }
-
 // OwnsFolder tells whether a data folder is that of a cluster's node.
 func OwnsFolder(fsys vfs.FS, dir string) (bool, error) {
 	_, err := fsys.Stat(path.Join(dir, identityName))

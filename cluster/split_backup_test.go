@@ -52,7 +52,7 @@ func TestBackupDuringSplit(t *testing.T) {
 				time.Sleep(5 * time.Millisecond) // so that splits overtake the backup
 				return n.Holds(shard)
 			}
-			b, err := c.nodes[node].db.Backup(t.Context(), name, &engine.BackupOptions{Dir: "/backups", Sync: n.SyncAll, Holds: holds, Elsewhere: n.CopyElsewhere, Skip: IsMapRecord})
+			b, err := c.nodes[node].db.Backup(t.Context(), name, &engine.BackupOptions{Dir: "/backups", Sync: n.SyncAll, Holds: holds, Elsewhere: n.CopyElsewhere})
 			require.NoError(t, err)
 			counts[b.Shards] = true
 			_, err = engine.VerifyBackup(t.Context(), disk, "/backups/"+name, func(path string, err error) { t.Errorf("%s: %v", path, err) })

@@ -12,9 +12,9 @@ import (
 // MiB, and must have room for it and for what it may be joined to in an entry.
 const maxOperation = 120 << 20
 
-// admit is the leader's look at a proposal. It may come from a node of an earlier version, which
-// lets in what no log or replica can hold. What is too long in it is left out. Its sender is told
-// what such a node understands: as of series beyond the limit.
+// admit applies the leader's limits to a proposal. It also removes the parts that exceed the size limits of a replica,
+// because an operation from another node is not trusted, and a committed entry cannot be withdrawn. The result reports
+// these parts as rejected series.
 func (g *group) admit(p *proposal) error {
 	if len(p.op) > maxOperation {
 		return fmt.Errorf("%w: an operation of %d bytes exceeds the limit of %d bytes", rpc.ErrPeer, len(p.op), maxOperation)

@@ -242,13 +242,9 @@ func without(names []string, excluded ...string) []string {
 // Replace returns moves that rebuild the replicas of a node that is down on other members. sizes are the
 // bytes of the shards that can be copied, and spare is the disk space of the members that can receive
 // them. A replica is left in place if no member has space for it within the zone limit.
-func Replace(m *Map, down string, sizes map[int]int64, spare map[string]int64) []Move {
-	return ReplaceWithinMemory(m, down, sizes, spare, nil, nil)
-}
-
-// ReplaceWithinMemory is like Replace, but a member also needs free memory for the series of the shard. A member that
-// is missing in freeMemory has no limit.
-func ReplaceWithinMemory(m *Map, down string, sizes map[int]int64, spare map[string]int64, memory map[int]int64, freeMemory map[string]int64) []Move {
+//
+// A member also needs free memory for the series of the shard. One that is missing in freeMemory has no limit.
+func Replace(m *Map, down string, sizes map[int]int64, spare map[string]int64, memory map[int]int64, freeMemory map[string]int64) []Move {
 	l := newLayout(m, &Request{Down: []string{down}})
 	used := map[string]int64{}
 	usedMemory := map[string]int64{}

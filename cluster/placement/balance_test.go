@@ -114,7 +114,7 @@ func TestPlacementAtScale(t *testing.T) {
 		}
 		sizes, spare := m.uniformSpace()
 		receivers := map[string]bool{}
-		heal := Replace(m, "n1", sizes, spare)
+		heal := Replace(m, "n1", sizes, spare, nil, nil)
 		for _, x := range heal {
 			receivers[x.To] = true
 		}
@@ -169,7 +169,7 @@ func TestReplaceRespectsSpaceAndZones(t *testing.T) {
 	m.join("b", 0) // n5
 	sizes := map[int]int64{0: 100, 1: 10, 2: 10, 3: 10, 5: 10}
 	var got []string
-	for _, x := range Replace(m, "n1", sizes, map[string]int64{"n1": 1000, "n4": 25, "n5": 1000}) {
+	for _, x := range Replace(m, "n1", sizes, map[string]int64{"n1": 1000, "n4": 25, "n5": 1000}, nil, nil) {
 		got = append(got, x.String())
 	}
 	if want := []string{"shard 1: from n1 to n4", "shard 2: from n1 to n4"}; !slices.Equal(got, want) {

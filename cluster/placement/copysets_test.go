@@ -71,7 +71,7 @@ func TestPairsAtThirtyNodes(t *testing.T) {
 		for range 3 {
 			name := m.Members(StateMember)[rng.IntN(nodes)]
 			sizes, spare := m.uniformSpace()
-			m.apply(t, Replace(m, name, sizes, spare))
+			m.apply(t, Replace(m, name, sizes, spare, nil, nil))
 			m.Nodes[name] = NodeRecord{Name: name, State: StateRemoved}
 			m.join(m.Zone(name), 0)
 			check("a replacement")
@@ -134,7 +134,7 @@ func TestDrainAndHealingAddFewPairs(t *testing.T) {
 		m.rebalance(t)
 		_, before := m.replicaRange()
 		sizes, spare := m.uniformSpace()
-		healing := Replace(m, "n1", sizes, spare)
+		healing := Replace(m, "n1", sizes, spare, nil, nil)
 		m.Nodes["n1"] = NodeRecord{Name: "n1", State: StateDraining}
 		for _, moves := range [][]Move{healing, movesOff(t, m, "n1")} {
 			after := m.after(moves)

@@ -55,8 +55,7 @@ type NodeRecord struct {
 	State       NodeState `json:"state"`
 	Level       int       `json:"level,omitempty"` // to which its folder is raised; see LevelRecord
 	Rev         uint64    `json:"-"`               // of the record
-	// SeriesCapacity is the number of active series that fit in the node's memory, or 0 if it is unknown. An
-	// older version omits it when it rewrites the record, and the node then records it again.
+	// SeriesCapacity is the number of active series that fit in the node's memory, or 0 if it is unknown.
 	SeriesCapacity int `json:"seriesCapacity,omitempty"`
 }
 

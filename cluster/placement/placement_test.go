@@ -15,7 +15,7 @@ func FuzzMap(f *testing.F) {
 	f.Add(MoveKey(0), []byte(`{"shard":1,"from":"a","to":"b","phase":"adding"}`))
 	f.Fuzz(func(t *testing.T, key string, value []byte) {
 		if m, err := Read([]model.Record{{Key: key, Value: value}}, 4); err == nil {
-			if _, err := Propose(m, ""); err != nil {
+			if _, err := new(Request).Propose(m); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -100,7 +100,7 @@ func TestDrainMoves(t *testing.T) {
 // movesOff returns the moves off a node, or those of a rebalance if away is empty.
 func movesOff(t *testing.T, m *Map, away string) []Move {
 	t.Helper()
-	p, err := Propose(m, away)
+	p, err := (&Request{Away: away}).Propose(m)
 	if err != nil {
 		t.Fatal(err)
 	}

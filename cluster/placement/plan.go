@@ -78,7 +78,7 @@ type Move struct {
 	Rev   uint64 `json:"-"`               // of the record
 
 	// Restores is set if the move replaces a replica that is missing or on an unreachable node. The other moves of
-	// the plan wait for such moves, except under a coordinator of an older version.
+	// the plan wait for such moves.
 	Restores bool `json:"restores,omitempty"`
 
 	// Waiting reports that Error describes a normal wait for another node, not a failure. It is set
@@ -98,7 +98,7 @@ type Proposal struct {
 	// Warnings describes the nodes that the plan cannot use, and the shards that remain under-replicated.
 	Warnings []string `json:"warnings,omitempty"`
 	// CriticalPairsBefore and CriticalPairsAfter count the pairs of nodes that have a shard in common, so that the failure
-	// of both costs that shard its quorum. They are 0 in older versions.
+	// of both costs that shard its quorum.
 	CriticalPairsBefore int `json:"criticalPairsBefore,omitempty"`
 	CriticalPairsAfter  int `json:"criticalPairsAfter,omitempty"`
 }
@@ -121,9 +121,6 @@ type NodeShare struct {
 	Before int       `json:"before"`
 	After  int       `json:"after"`
 }
-
-// Propose proposes all moves or, with the name of a node, those off that node. It assumes that all nodes are available.
-func Propose(m *Map, away string) (*Proposal, error) { return (&Request{Away: away}).Propose(m) }
 
 // Propose returns the plan for a request. It fails with an error for the operator if a replacement is impossible.
 func (r *Request) Propose(m *Map) (*Proposal, error) {

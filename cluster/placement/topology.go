@@ -62,7 +62,7 @@ func (m *Map) ZoneLimit(count int) int {
 
 // Voters returns the number of voters that the metadata group should have. It is MetaVoters, or three
 // if five would put a quorum into one zone and three would not. That exception requires every member to
-// have a zone, because versions without zones expect MetaVoters.
+// have a zone. All nodes must compute the same number.
 func (m *Map) Voters() int {
 	members := m.Members(StateMember)
 	n := MetaVoters(len(members))

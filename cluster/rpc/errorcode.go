@@ -8,8 +8,7 @@ import (
 // A message of KindError has the error's text as its data, and an error code in place of the group. The
 // code is the position in the list of known errors, counted from 1, or 0 for any other error.
 //
-// The code needs no negotiation. Nodes that predate it ignore the group of a response and send 0, so
-// both sides then match the text.
+// The code needs no negotiation. If a newer peer sends one that the receiver does not know, the receiver matches the text.
 
 func (w *Wire) encodeError(id uint64, err error) *Message {
 	text := err.Error()
@@ -31,7 +30,7 @@ func ErrorCode(known []error, text string) (code uint64) {
 // PeerError returns the error with a code and text that a peer has sent. Its text starts with this node's wording of the
 // known error, so that it keeps its code when it is relayed.
 func PeerError(known []error, code uint64, text string) error {
-	if code == 0 || code > uint64(len(known)) { // an older or a newer peer
+	if code > uint64(len(known)) { // from a newer peer
 		code = ErrorCode(known, text)
 	}
 	if code == 0 {

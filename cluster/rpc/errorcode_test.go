@@ -26,7 +26,6 @@ func TestErrorCodes(t *testing.T) {
 	}{
 		{"same version", known, fmt.Errorf("%w: shard 1", full), full, "full: shard 1 (reported by another node)"},
 		{"longest match", known, veryBusy, veryBusy, "busy: very (reported by another node)"},
-		{"peer without codes", nil, veryBusy, veryBusy, "busy: very (reported by another node)"},
 		{"reworded", []error{busy, reworded}, reworded, full, "full: no space (reported by another node)"},
 		{"unknown code", []error{busy, full, veryBusy, newer}, newer, full, "full: disk (reported by another node)"},
 		{"unknown error", known, errors.New("other"), ErrPeer, "peer: other"},
@@ -55,7 +54,7 @@ func TestErrorCodes(t *testing.T) {
 	}
 }
 
-// Older nodes require the kind and the unmodified text.
+// TestErrorBytes checks the encoding, which release 0.8.0 must understand.
 func TestErrorBytes(t *testing.T) {
 	w := &Wire{Errors: []error{errors.New("a"), errors.New("b")}}
 	require.Equal(t, []byte{2, 7, 2, 2, 'b', '!'}, w.encodeError(7, errors.New("b!")).append(nil))

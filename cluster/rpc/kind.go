@@ -15,7 +15,7 @@ const (
 	KindPreVote         // Raft's RequestPreVote
 	KindInstall         // Raft's InstallSnapshot
 	KindTimeoutNow      // Raft's TimeoutNow
-	KindPropose         // Deprecated: no supported release sends it. Use KindWrites.
+	_                   // retired: KindPropose
 	KindFetch           // a piece of a block; repair_fetch.go
 	KindTerms           // how far a node is in some groups; read_index.go
 	KindReadIndex       // up to where a read must wait; read_index.go
@@ -27,13 +27,13 @@ const (
 	KindVerify          // puts a mark into a shard's log; repair_marks.go
 	KindHashOf          // what a replica hashed at a mark; repair_marks.go
 	KindSync            // brings replicas to what a read wants; internal/reads/sync.go
-	KindSelect          // Deprecated: no supported release sends it. Use KindOpenSelect.
-	KindRead            // Deprecated: no supported release sends it. Use KindNext.
-	KindClose           // Deprecated: no supported release sends it. Use KindEnd.
+	_                   // retired: KindSelect
+	_                   // retired: KindRead
+	_                   // retired: KindClose
 	KindNames           // label names and values, and exemplars; internal/reads/serve.go
 	KindStatus          // how a node's replicas are; node_status.go
 	KindHolds           // whether a node has files of a replica
-	_                   // KindTails, of before it told the indexes of configurations
+	_                   // retired: KindTails without the indexes of configurations
 	KindOffer           // sound blocks, for a replica that repairs its own; repair_blocks.go
 	KindRelease         // ends an offer
 	KindFeed            // opens a feed; internal/wire/feed.go
@@ -41,15 +41,15 @@ const (
 	KindFeedNudge       // makes the poll that waits answer now
 	KindFeedClose       // ends a feed
 	KindAsk             // a request of the HTTP API that this node answers; node_ask.go
-	KindWork            // Deprecated: no supported release sends it. Use KindOpenFragment.
+	_                   // retired: KindWork
 	KindWorkPoll        // waits briefly for the result of KindCut; internal/reads/work.go
 	KindWorkEnd         // cancels the task that KindCut has started
 	KindCut             // starts to flush and offer a shard; KindWorkPoll returns the result
-	KindRelay           // Deprecated: no supported release sends it. Use KindRelayed.
+	_                   // retired: KindRelay
 	KindAnnounce        // a KindAppend without entries: what is committed; internal/transport/transport.go
 	KindNode            // what the map says of a node; member_replaced.go
 	KindTails           // a node's last log positions; logrecovery.go
-	KindWrite           // Deprecated: no supported release sends it. Use KindWrites.
+	_                   // retired: KindWrite
 	KindRelayed         // one operation of a node that cannot reach the leader; write_fence.go
 	KindStart           // the sender's WAL position; logrecovery_rollback.go
 	KindTrace           // which trace the next message belongs to; span.go of this package
@@ -71,7 +71,7 @@ const (
 
 	KindOpenSelect   // opens a read stream for selections; ../internal/wire/FORMAT.md has this and the following
 	KindOpenFragment // opens a read stream for the result of a query fragment
-	KindOpenQuery    // Deprecated: no supported release sends it.
+	_                // retired: KindOpenQuery
 	KindNext         // the next page of a read stream
 	KindEnd          // closes a read stream, or one of its cursors
 )
@@ -84,16 +84,6 @@ func (k Kind) soon() bool {
 
 // written reports whether a kind of request is a forwarded write.
 func (k Kind) written() bool { return k == KindWrites || k == KindRelayed }
-
-// Unstamped returns the kind that early releases used in place of KindWrite or KindRelayed.
-//
-// Deprecated: no supported release accepts the result.
-func (k Kind) Unstamped() Kind {
-	if k == KindRelayed {
-		return KindRelay
-	}
-	return KindPropose
-}
 
 // logged reports whether the response to a request waits for a WAL sync.
 func (m *Message) logged() bool { return m.Kind == KindAppend }

@@ -9,7 +9,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -62,9 +61,6 @@ type LinkOptions struct {
 // Link is the connection to one peer on which our requests go. It connects again by
 // itself; what waits when a connection ends fails with ErrDown.
 type Link struct {
-	// Deprecated: Plain has no effect, because all supported releases stamp their writes.
-	Plain atomic.Bool
-
 	o     *LinkOptions
 	to    string        // a node's name, or an address
 	gone  bool          // nobody listens there; run's own

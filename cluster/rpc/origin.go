@@ -12,10 +12,9 @@ import (
 // Origin is for whom a peer is asked. Its zero value is for what a node asks of its own accord.
 //
 // The id of a user's request goes as a message of KindRequest with the number 0, before the message
-// that it belongs to. A node of an earlier version answers that with an error, for which nobody waits.
-// It goes before KindTrace too, which such a node takes to be about the very next message.
+// that it belongs to. It also precedes the KindTrace of that message.
 //
-// The group of that message is groupRule if the read is for a rule. Earlier versions ignore the group.
+// The group of that message is groupRule if the read is for a rule.
 type Origin struct {
 	request string
 	rule    bool

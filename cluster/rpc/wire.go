@@ -30,8 +30,8 @@ import (
 // before the next of them. A message that is larger itself gives signs of life while it gets on.
 const (
 	FrameHeader = 8
-	maxFrame    = 1 << 30   // of a node of an earlier version, which sends 64 entries of any size at once
-	MaxMessage  = 128 << 20 // that we send: nodes of earlier versions take frames of twice that
+	maxFrame    = 1 << 30   // that is accepted from a member
+	MaxMessage  = 128 << 20 // that this node sends
 	fullFrame   = 1 << 20   // no message is added to a frame that has as much
 	lifeBytes   = 256 << 10 // of a larger frame between signs of life
 	maxQueued   = 64 << 20  // default of Buffers.MaxQueued

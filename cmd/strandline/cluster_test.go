@@ -60,20 +60,20 @@ func TestStatusShowsIsolated(t *testing.T) {
 
 // TestPlanOfFew: a plan that leaves shards on two nodes, or one, says what that means.
 func TestPlanOfFew(t *testing.T) {
-	less := []cluster.Move{{Shard: 0, From: "n3"}}
+	less := []placement.Move{{Shard: 0, From: "n3"}}
 	for name, c := range map[string]struct {
 		members int
-		moves   []cluster.Move
+		moves   []placement.Move
 		want    string
 	}{
 		"two":   {2, less, "all shards are unavailable while either"},
 		"one":   {1, less, "not replicated"},
-		"three": {3, []cluster.Move{{Shard: 0, From: "n4", To: "n3"}}, ""},
-		"more":  {2, []cluster.Move{{Shard: 0, To: "n2"}}, ""},
+		"three": {3, []placement.Move{{Shard: 0, From: "n4", To: "n3"}}, ""},
+		"more":  {2, []placement.Move{{Shard: 0, To: "n2"}}, ""},
 	} {
-		p := cluster.Proposal{Moves: c.moves, Nodes: []cluster.NodeShare{{Node: "n9", State: "draining"}}}
+		p := placement.Proposal{Moves: c.moves, Nodes: []placement.NodeShare{{Node: "n9", State: "draining"}}}
 		for range c.members {
-			p.Nodes = append(p.Nodes, cluster.NodeShare{Node: "n", State: "member"})
+			p.Nodes = append(p.Nodes, placement.NodeShare{Node: "n", State: "member"})
 		}
 		var out strings.Builder
 		if err := writePlan(&out, &p); err != nil {
@@ -101,8 +101,8 @@ func TestForcedRemovalSaysWhatElse(t *testing.T) {
 // TestStatusOfStoppedDrain: where a drain was cancelled, the status says that the node is to be
 // drained still.
 func TestStatusOfStoppedDrain(t *testing.T) {
-	for state, want := range map[cluster.PlanState]bool{cluster.PlanCancelled: true, cluster.PlanRunning: false} {
-		s := cluster.Status{Nodes: []cluster.NodeStatus{{Name: "n3", State: "draining", Replicas: 2}}, Plan: &cluster.Plan{State: state}}
+	for state, want := range map[placement.PlanState]bool{placement.PlanCancelled: true, placement.PlanRunning: false} {
+		s := cluster.Status{Nodes: []cluster.NodeStatus{{Name: "n3", State: "draining", Replicas: 2}}, Plan: &placement.Plan{State: state}}
 		b, err := json.Marshal(s)
 		if err != nil {
 			t.Fatal(err)
@@ -153,13 +153,13 @@ func TestOfflineRecoveryMentionsServer(t *testing.T) {
 }
 
 func TestPlanWarnings(t *testing.T) {
-	p := cluster.Proposal{UnderReplicated: []int{1}, Warnings: []string{"shard 1 is at risk"}}
+	p := placement.Proposal{UnderReplicated: []int{1}, Warnings: []string{"shard 1 is at risk"}}
 	var out strings.Builder
 	require.NoError(t, writePlan(&out, &p))
 	require.Contains(t, out.String(), "no moves are possible\n\nwarning: shard 1 is at risk\n")
 
 	out.Reset()
-	p.Moves = []cluster.Move{{From: "n3", To: "n4", Restores: true}}
+	p.Moves = []placement.Move{{From: "n3", To: "n4", Restores: true}}
 	require.NoError(t, writePlan(&out, &p))
 	require.Contains(t, out.String(), "from n3 to n4 (restores redundancy)\n\nwarning: shard 1 is at risk\n")
 }
@@ -172,7 +172,7 @@ func TestSingleMemberIsReported(t *testing.T) {
 		require.Equal(t, warns, strings.Contains(status.String(), warning), "warning in the status of %d members", members)
 
 		nodes := slices.Repeat([]placement.NodeShare{{State: placement.StateMember}}, members)
-		require.NoError(t, writePlan(&plan, &cluster.Proposal{Nodes: nodes}))
+		require.NoError(t, writePlan(&plan, &placement.Proposal{Nodes: nodes}))
 		require.Equal(t, warns, strings.Contains(plan.String(), warning), "warning in the plan for %d members", members)
 		require.Equal(t, !warns, strings.Contains(plan.String(), "no moves are needed"), "outcome of the plan for %d members", members)
 	}

@@ -74,7 +74,7 @@ func changeOf(use string, args int, short string, run func(*changeCommand, *cobr
 }
 
 // plan shows a plan and returns it.
-func (c *changeCommand) plan(cmd *cobra.Command, form url.Values) (*cluster.Proposal, error) {
+func (c *changeCommand) plan(cmd *cobra.Command, form url.Values) (*placement.Proposal, error) {
 	a, err := c.Query(cmd.Context(), adminPath+"plan", form)
 	if a != nil && a.ErrorType == "bad_data" && form.Has("to") { // it does not know the parameter
 		return nil, fmt.Errorf("%w; if the node runs a version without `cluster replace`, set --server to an upgraded node", err)
@@ -82,7 +82,7 @@ func (c *changeCommand) plan(cmd *cobra.Command, form url.Values) (*cluster.Prop
 	if err != nil {
 		return nil, err
 	}
-	p := &cluster.Proposal{}
+	p := &placement.Proposal{}
 	if err := json.Unmarshal(a.Data, p); err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (c *changeCommand) plan(cmd *cobra.Command, form url.Values) (*cluster.Prop
 	return p, writePlan(cmd.OutOrStdout(), p)
 }
 
-func writePlan(w io.Writer, p *cluster.Proposal) error {
+func writePlan(w io.Writer, p *placement.Proposal) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tSTATE\tREPLICAS NOW\tPLANNED")
 	for _, n := range p.Nodes {
@@ -118,7 +118,7 @@ func writePlan(w io.Writer, p *cluster.Proposal) error {
 	return nil
 }
 
-func writeMoves(w io.Writer, p *cluster.Proposal) {
+func writeMoves(w io.Writer, p *placement.Proposal) {
 	fmt.Fprintf(w, "\nplan %s, %d moves:\n", p.ID, len(p.Moves))
 	for i := range p.Moves {
 		purpose := ""
@@ -130,7 +130,7 @@ func writeMoves(w io.Writer, p *cluster.Proposal) {
 	if members := p.Members(); members >= placement.MinCopysetNodes && p.CriticalPairsAfter > 0 {
 		fmt.Fprintf(w, "\nPairs of nodes whose failure would stop a shard: %d now, %d of %d after the plan.\n", p.CriticalPairsBefore, p.CriticalPairsAfter, members*(members-1)/2)
 	}
-	fewer := slices.ContainsFunc(p.Moves, func(m cluster.Move) bool { return m.To == "" })
+	fewer := slices.ContainsFunc(p.Moves, func(m placement.Move) bool { return m.To == "" })
 	switch members := p.Members(); {
 	case fewer && members == 2:
 		fmt.Fprintln(w, "\nOnly two members remain: all shards are unavailable while either is down. Add a third node.")

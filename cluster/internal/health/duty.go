@@ -55,9 +55,6 @@ func (r Record) impairs(d Duty, cause Cause) bool {
 // their samples anyway.
 func KeepsWriting(r Record) bool { return r.keepsWriting }
 
-// HasSlowerDisk reports whether a node should not lead because of the fsync time of its disk.
-func HasSlowerDisk(r Record) bool { return r.slowerDisk }
-
 // Penalty ranks a node for a duty. It is 0 if nothing impairs the duty. One cause outweighs all less severe ones together.
 func (r Record) Penalty(d Duty) int {
 	penalty := 0

@@ -15,7 +15,7 @@ type Report struct {
 	Recent bool `json:"recent,omitempty"`
 	// SpareBytes is the free disk space above min-free-bytes. It is nil if free space is not checked.
 	SpareBytes *int64 `json:"spareBytes,omitempty"`
-	// Fsync is zero for a node of version 0.7.0.
+	// Fsync is zero while it is unknown.
 	Fsync FsyncTime `json:"fsync,omitzero"`
 	Conditions
 	// Links omits the nodes about which there is not enough evidence yet.
@@ -87,10 +87,6 @@ type Record struct {
 	ClockOffset     float64   `json:"clockOffsetSeconds"`        // positive if it is ahead of the median; 0 if unknown
 	SpareBytes      *int64    `json:"spareBytes,omitempty"`      // see Report
 	DiskCritical    bool      `json:"-"`                         // see Report
-	// Legacy is always false.
-	//
-	// Deprecated: Every release that can share a cluster with this one reports its health.
-	Legacy bool `json:"legacy,omitempty"`
 
 	distant      bool // see causeDistant
 	slowerDisk   bool // see causeSlowerDisk

@@ -21,7 +21,6 @@ func (mv *Mover) remove(ctx context.Context, id uint64, v *wire.GroupView, s wir
 // setVoters asks the leader of a group to make exactly these members its voters. It may make only a part of
 // the change, so the caller repeats it until the view shows the result.
 func (mv *Mover) setVoters(ctx context.Context, id uint64, voters []raft.ServerID, v *wire.GroupView) error {
-	c := &wire.GroupChange{Voters: voters, Prev: v.Index}
 	for _, sid := range voters {
 		if v.Votes(sid) {
 			continue
@@ -29,9 +28,8 @@ func (mv *Mover) setVoters(ctx context.Context, id uint64, voters []raft.ServerI
 		if _, err := mv.Peers.Call(ctx, wire.NodeName(sid), rpc.KindAllow, id, nil); err != nil {
 			return err
 		}
-		c.Promote = sid
 	}
-	return mv.Membership.Change(ctx, id, c)
+	return mv.Membership.Change(ctx, id, &wire.GroupChange{Voters: voters, Prev: v.Index})
 }
 
 // replaceVoter gives a member the vote of the named node, or an additional vote if that node has none. Voters that

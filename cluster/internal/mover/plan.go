@@ -221,7 +221,7 @@ func planHealing(s *snapshot) healDecision {
 	if m.Plan != nil && m.Plan.WaitedFor != "" {
 		d.healed = time.Time{}
 	}
-	// Each plan heals one node, because older versions read its name from Plan.Why.
+	// Each plan heals one node, because Plan.Why records its name.
 	var statuses []string
 	nodesWith := map[string][]string{} // by status
 	for _, name := range down {
@@ -268,7 +268,7 @@ func (s *snapshot) healNode(name string, healed time.Time) (_ []placement.Move, 
 		return nil, notRebuilt + "their shards have no quorum"
 	}
 
-	moves := placement.ReplaceWithinMemory(m, name, sizes, s.survey.spare(), s.survey.memoryNeeds(), s.survey.freeMemory())
+	moves := placement.Replace(m, name, sizes, s.survey.spare(), s.survey.memoryNeeds(), s.survey.freeMemory())
 	if len(moves) == 0 && !s.hasSpareNode(name) {
 		return nil, notRebuilt + "there is no spare node: start the node again, or replace it"
 	}

@@ -11,23 +11,17 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-// The version is the first byte of each message. No JSON text starts with it.
-const (
-	MinVersion   = 1 // that of release 0.7.0
-	VersionFsync = 2 // adds health.Report.Fsync
-	Version      = VersionFsync
-)
+// Version is the first byte of each message. No JSON text starts with it.
+const Version = 2
 
 // Request is a probe.
 type Request struct {
-	Version   byte          // at most the newest that the receiver accepts
 	Health    health.Report // of the sender
 	Retention bool          // requests Response.Retention
 }
 
 // Response is the state of a node when it received a probe.
 type Response struct {
-	Version  byte // that of the request
 	Health   health.Report
 	Now      int64  // its clock, in Unix milliseconds
 	Settings uint64 // the revision of its settings; 0 if it has none
@@ -41,19 +35,19 @@ type Response struct {
 
 // Encode returns the message for a request.
 func (r *Request) Encode() []byte {
-	return wire.PutBool(putHealth([]byte{r.Version}, &r.Health, r.Version), r.Retention)
+	return wire.PutBool(putHealth([]byte{Version}, &r.Health), r.Retention)
 }
 
 // DecodeRequest returns rpc.ErrMessage unless b is the result of Request.Encode.
 func DecodeRequest(b []byte) (Request, error) {
-	d, version := newDecoder(b)
-	r := Request{Version: version, Health: decodeHealth(d, version), Retention: d.Bool()}
+	d := newDecoder(b)
+	r := Request{Health: decodeHealth(d), Retention: d.Bool()}
 	return r, d.End()
 }
 
 // Encode returns the message for a response.
 func (r *Response) Encode() ([]byte, error) {
-	b := putHealth([]byte{r.Version}, &r.Health, r.Version)
+	b := putHealth([]byte{Version}, &r.Health)
 	b = binary.AppendVarint(b, r.Now)
 	b = wire.PutUvarints(b, r.Settings)
 	b = putOptional(b, r.FreeSeriesBytes)
@@ -67,8 +61,8 @@ func (r *Response) Encode() ([]byte, error) {
 
 // DecodeResponse returns rpc.ErrMessage unless b is the result of Response.Encode.
 func DecodeResponse(b []byte) (Response, error) {
-	d, version := newDecoder(b)
-	r := Response{Version: version, Health: decodeHealth(d, version), Now: d.Varint(), Settings: d.Uvarint(),
+	d := newDecoder(b)
+	r := Response{Health: decodeHealth(d), Now: d.Varint(), Settings: d.Uvarint(),
 		FreeSeriesBytes: decodeOptional(d), HistoryFull: d.Bool()}
 	if retention := d.Bytes(); len(retention) > 0 && json.Unmarshal(retention, &r.Retention) != nil {
 		return Response{}, rpc.ErrMessage
@@ -76,16 +70,16 @@ func DecodeResponse(b []byte) (Response, error) {
 	return r, d.End()
 }
 
-func newDecoder(b []byte) (d *wire.Decoder, version byte) {
-	d = wire.Decode(b)
-	version = d.Byte()
-	if version < MinVersion || version > Version {
+// newDecoder returns a decoder that has consumed the version of a message.
+func newDecoder(b []byte) *wire.Decoder {
+	d := wire.Decode(b)
+	if d.Byte() != Version {
 		d.Fail()
 	}
-	return d, version
+	return d
 }
 
-func putHealth(b []byte, r *health.Report, version byte) []byte {
+func putHealth(b []byte, r *health.Report) []byte {
 	b = wire.PutUvarints(b, r.Life)
 	b = putFlags(b, r.Starting, r.DiskFull, r.WrongClock, r.DiskCritical, r.Discovering, r.Recent)
 	b = putOptional(b, r.SpareBytes)
@@ -100,14 +94,11 @@ func putHealth(b []byte, r *health.Report, version byte) []byte {
 		b = binary.AppendVarint(b, int64(link.RoundTrip))
 	}
 
-	if version >= VersionFsync {
-		b = binary.AppendVarint(b, int64(r.Fsync.Low))
-		b = binary.AppendVarint(b, int64(r.Fsync.High))
-	}
-	return b
+	b = binary.AppendVarint(b, int64(r.Fsync.Low))
+	return binary.AppendVarint(b, int64(r.Fsync.High))
 }
 
-func decodeHealth(d *wire.Decoder, version byte) (r health.Report) {
+func decodeHealth(d *wire.Decoder) (r health.Report) {
 	r.Life = d.Uvarint()
 	decodeFlags(d, &r.Starting, &r.DiskFull, &r.WrongClock, &r.DiskCritical, &r.Discovering, &r.Recent)
 	r.SpareBytes = decodeOptional(d)
@@ -124,10 +115,8 @@ func decodeHealth(d *wire.Decoder, version byte) (r health.Report) {
 		r.Links[node] = link
 	}
 
-	if version >= VersionFsync {
-		r.Fsync.Low = time.Duration(d.Varint())
-		r.Fsync.High = time.Duration(d.Varint())
-	}
+	r.Fsync.Low = time.Duration(d.Varint())
+	r.Fsync.High = time.Duration(d.Varint())
 	return r
 }
 

@@ -114,7 +114,7 @@ func splitChangesRequest(sources []Source, req *model.ChangesRequest) (requests 
 	return requests
 }
 
-// changesAt sends a request to a node, which may be this one. A release without KindChanges rejects it.
+// changesAt sends a request to a node, which may be this one.
 func (svc *Service) changesAt(ctx context.Context, name string, req *wire.ChangesRequest) (*model.Changes, error) {
 	if name == svc.name {
 		return svc.local.changes(ctx, req)

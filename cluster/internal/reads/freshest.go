@@ -19,8 +19,6 @@ import (
 //     and uses the freshest.
 //  2. If even that one is outdated, the result has a warning. A read that cannot report warnings requires a
 //     current replica instead.
-//  3. A replica that has not caught up with a leader since it started also rejects reads from other nodes while
-//     a current one exists. This protects nodes with an older version, which use the first replica that responds.
 
 // electionGrace is how much longer than the liveness timeout a replica may lag before reads warn about it. No replica
 // of a shard is current during an election, which is not worth a warning.

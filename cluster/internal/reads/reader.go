@@ -216,7 +216,7 @@ func gather[T any](ctx context.Context, svc *Service, what uint64, name string, 
 			return err
 		}, func(ctx context.Context, at Source, shards []int) error {
 			link := svc.opts.Peers.Bulk(at.Node)
-			request := wire.PutNames(nil, wire.Names{Life: at.Life, Query: what, Label: name, Shards: shards, Request: req}, wire.ProtocolOf(link))
+			request := wire.PutNames(nil, wire.Names{Life: at.Life, Query: what, Label: name, Shards: shards, Request: req})
 			b, err := link.Call(ctx, rpc.KindNames, splitsOf(p.layout), request)
 			if err == nil {
 				err = withoutFailover(budget.Of(ctx).Reserve(3 * int64(len(b)))) // the response and its decoded form

@@ -136,7 +136,8 @@ func TestRemoteLimit(t *testing.T) {
 		ended <- err
 	}()
 	m := <-x.got
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: fmt.Appendf(nil, "%v: the answer is too long", model.ErrLimit)})
+	x.peer.Errors = remoteErrors
+	x.peer.Responder(t.Context(), &m)(nil, fmt.Errorf("%w: the answer is too long", model.ErrLimit))
 	if err := <-ended; !errors.Is(err, model.ErrLimit) {
 		t.Error(err)
 	}

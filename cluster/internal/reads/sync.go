@@ -262,9 +262,6 @@ func (svc *Service) handleSync(ctx context.Context, data []byte) ([]byte, error)
 	if _, isolated := p.splitByContact(groups); len(isolated) > 0 { // another replica may be in contact with the leaders
 		return nil, wire.ErrLeaderUnreachable
 	}
-	if w.acceptsAnyAge() && svc.currentElsewhere(ctx, shards) {
-		return nil, wire.ErrLeaderUnreachable
-	}
 	ctx, cancel := svc.opts.Liveness.WithQuorum(ctx, svc.opts.CommitTimeout, ids)
 	defer cancel()
 	age, err := p.syncLocal(ctx, groups)

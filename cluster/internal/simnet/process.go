@@ -14,7 +14,7 @@ import (
 // backlog is the number of connections that can wait for Accept.
 const backlog = 64
 
-// Process is the network of one process. It implements cluster.Network.
+// Process is the network of one process. It implements rpc.Network.
 type Process struct {
 	network *Network
 	addr    string

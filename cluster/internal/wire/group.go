@@ -73,15 +73,14 @@ func (v *GroupView) Votes(id raft.ServerID) bool {
 	return s != nil && s.Voter
 }
 
-// GroupChange is the body of rpc.KindChange. Only one of the fields from Add to Transfer is set.
+// GroupChange is the body of rpc.KindChange. Only one of the fields from Add to Voters is set, except that release 0.8.0
+// also sets Promote with Voters, which then takes precedence.
 type GroupChange struct {
-	Add      raft.ServerID `json:"add,omitempty"`     // as a non-voter
-	Promote  raft.ServerID `json:"promote,omitempty"` // if it has caught up
-	Demote   raft.ServerID `json:"demote,omitempty"`
-	Remove   raft.ServerID `json:"remove,omitempty"`
-	Transfer string        `json:"transfer,omitempty"` // the name of the next leader, or "*" for any voter
-	// Voters, if set, replaces the change by one to exactly these voters. Older versions ignore it.
-	Voters []raft.ServerID `json:"voters,omitempty"`
+	Add      raft.ServerID   `json:"add,omitempty"`     // as a non-voter
+	Promote  raft.ServerID   `json:"promote,omitempty"` // if it has caught up
+	Remove   raft.ServerID   `json:"remove,omitempty"`
+	Transfer string          `json:"transfer,omitempty"` // the name of the next leader, or "*" for any voter
+	Voters   []raft.ServerID `json:"voters,omitempty"`   // exactly the members that should vote
 	// Prev is the index of the configuration to which the change applies, or 0 for any.
 	Prev uint64 `json:"prev,omitempty"`
 }

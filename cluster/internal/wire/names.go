@@ -15,11 +15,11 @@ type Names struct {
 	Request *model.SelectRequest
 }
 
-// PutNames encodes a request. It omits the LabelLimit for an older receiver, which then returns all items.
-func PutNames(dst []byte, m Names, receiver Protocol) []byte {
+// PutNames encodes a request.
+func PutNames(dst []byte, m Names) []byte {
 	dst = PutBytes(PutUvarints(dst, m.Life, m.Query), m.Label)
 	dst = PutSelect(dst, m.Shards, m.Request)
-	if m.Request.LabelLimit > 0 && receiver.Version >= LabelLimitVersion {
+	if m.Request.LabelLimit > 0 {
 		dst = PutUvarints(dst, uint64(m.Request.LabelLimit))
 	}
 	return dst

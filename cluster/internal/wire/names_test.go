@@ -14,29 +14,29 @@ func limitedNames() Names {
 	return Names{Life: 7, Query: 1, Label: "pod", Shards: []int{0, 3}, Request: req}
 }
 
-func TestLabelLimitIsSentOnlyToNodesThatAcceptIt(t *testing.T) {
+func TestLabelLimitIsOptional(t *testing.T) {
 	m := limitedNames()
-	d := Decode(PutNames(nil, m, Protocol{Version: ProtocolVersion}))
+	d := Decode(PutNames(nil, m))
 	require.Equal(t, m, d.Names())
 	require.NoError(t, d.End())
 
-	released := PutSelect(PutBytes(PutUvarints(nil, 7, 1), "pod"), m.Shards, m.Request)
-	require.Equal(t, released, PutNames(nil, m, Protocol{Version: 2}))
-	require.Equal(t, released, PutNames(nil, m, Protocol{}))
+	m.Request.LabelLimit = 0
+	unlimited := PutSelect(PutBytes(PutUvarints(nil, 7, 1), "pod"), m.Shards, m.Request)
+	require.Equal(t, unlimited, PutNames(nil, m))
 
-	d = Decode(released)
+	d = Decode(unlimited)
 	require.Zero(t, d.Names().Request.LabelLimit)
 	require.NoError(t, d.End())
 }
 
 func FuzzNames(f *testing.F) {
-	f.Add(PutNames(nil, limitedNames(), Protocol{}))
-	f.Add(PutNames(nil, limitedNames(), Protocol{Version: ProtocolVersion}))
+	f.Add(PutNames(nil, Names{Request: &model.SelectRequest{}}))
+	f.Add(PutNames(nil, limitedNames()))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		d := Decode(data)
 		m := d.Names()
 		if d.End() == nil {
-			require.Equal(t, m, Decode(PutNames(nil, m, Protocol{Version: ProtocolVersion})).Names())
+			require.Equal(t, m, Decode(PutNames(nil, m)).Names())
 		}
 	})
 }

@@ -5,9 +5,6 @@ import "github.com/strandline-db/strandline/cluster/rpc"
 // ProtocolVersion is the version of the protocol that this release reports. FORMAT.md lists the versions.
 const ProtocolVersion = 4
 
-// LabelLimitVersion is the first version of the protocol that accepts a limit in rpc.KindNames.
-const LabelLimitVersion = 3
-
 // IrregularVersion is the first version of the protocol that can report irregular series in response to rpc.KindWrites.
 const IrregularVersion = 4
 

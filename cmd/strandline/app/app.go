@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/config"
@@ -42,7 +43,7 @@ type Config struct {
 	// cluster nodes, scrape targets, HTTP discovery, Alertmanagers, webhooks, remote write receivers, the standby and
 	// the object store. The name passed to Dial is empty for all but cluster nodes. Kafka, OpenID Connect, tracing,
 	// the other kinds of discovery and the DNS lookups of webhooks always use the host's network.
-	Network cluster.Network
+	Network rpc.Network
 	// Log receives the server log. Default: os.Stderr.
 	Log io.Writer
 	// Version is reported in the server log, in traces and by the API. Default: "dev".

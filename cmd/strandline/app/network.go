@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
 // dialFunc opens an outgoing connection. A nil value leaves each client its own dialer.
@@ -16,7 +16,7 @@ func (d dialFunc) DialContext(ctx context.Context, network, address string) (net
 }
 
 // dialerOf returns the dialer of Config.Network, which may be nil.
-func dialerOf(n cluster.Network) dialFunc {
+func dialerOf(n rpc.Network) dialFunc {
 	if n == nil {
 		return nil
 	}

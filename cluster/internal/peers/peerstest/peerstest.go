@@ -47,6 +47,7 @@ func (d dialer) Dial(_ context.Context, name, _ string) (net.Conn, error) {
 	}
 	client, server := net.Pipe()
 	w := rpc.NewWire(server, &rpc.Buffers{})
+	w.Errors = d.n.Errors
 	d.wg.Go(func() { _ = w.Write() }) // the client reports failures
 	d.wg.Go(func() {
 		defer w.Close()

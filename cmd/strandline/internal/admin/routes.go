@@ -188,7 +188,7 @@ func (s *Service) clusterRoutes() []api.Route {
 			Role:    auth.Admin, Group: "admin",
 			Strict:   true,
 			Response: noData{},
-			Data:     s.inCluster(setPlan(cluster.PlanPaused)),
+			Data:     s.inCluster(setPlan(placement.PlanPaused)),
 		},
 		{
 			Methods: []string{"POST"}, Path: "/api/v1/admin/cluster/resume",
@@ -196,7 +196,7 @@ func (s *Service) clusterRoutes() []api.Route {
 			Role:    auth.Admin, Group: "admin",
 			Strict:   true,
 			Response: noData{},
-			Data:     s.inCluster(setPlan(cluster.PlanRunning)),
+			Data:     s.inCluster(setPlan(placement.PlanRunning)),
 		},
 		{
 			Methods: []string{"POST"}, Path: "/api/v1/admin/cluster/cancel",
@@ -204,7 +204,7 @@ func (s *Service) clusterRoutes() []api.Route {
 			Role:    auth.Admin, Group: "admin",
 			Strict:   true,
 			Response: noData{},
-			Data:     s.inCluster(setPlan(cluster.PlanCancelling)),
+			Data:     s.inCluster(setPlan(placement.PlanCancelling)),
 		},
 		{
 			Methods: []string{"GET", "POST"}, Path: "/api/v1/admin/cluster/recovery-plan",
