@@ -60,7 +60,10 @@ func Start(ctx context.Context, s Spec, dir string) (_ *Process, err error) {
 	p := &Process{Spec: s, Dir: dir, Base: "http://" + addr, log: log, exited: make(chan struct{}), stop: make(chan struct{})}
 	command := slices.Concat(s.Wrapper, []string{s.Binary}, args)
 	p.cmd = exec.Command(command[0], command[1:]...)
-	p.cmd.Stdout, p.cmd.Stderr, p.cmd.Dir = log, log, dir
+	p.cmd.Stdout = log
+	p.cmd.Stderr = log
+	p.cmd.Dir = dir
+
 	begin := time.Now()
 	if err := p.cmd.Start(); err != nil {
 		return nil, errors.Join(err, log.Close())
