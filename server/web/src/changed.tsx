@@ -100,7 +100,7 @@ function ChangeTable({ result, view }: { result: Result, view: View }): JSX.Elem
           href={base + linkTo({ ...view, changesFilter: familyFilter(c, view.changesFilter) })}>{c.series - 1} more</a></span>}
         {remarkOf(c) !== '' && <small>{remarkOf(c)}</small>}
       </th>
-      <td>{c.values && <Spark values={c.values} marked={markedPart(result, c.values.length)} />}</td>
+      <td><Spark values={c.values} marked={markedPart(result, c.values.length)} /></td>
       <td>{formatBefore(c)}</td><td>{formatValue(c, c.during)}</td>
     </tr>)}</tbody>
   </table>
@@ -108,7 +108,7 @@ function ChangeTable({ result, view }: { result: Result, view: View }): JSX.Elem
 
 /** Returns the selected range as fractions of a sparkline, whose points are the middles of the steps. */
 function markedPart({ data, start, end }: Result, steps: number): [number, number] {
-  const { start: first = 0, step = 1 } = data
+  const { start: first, step } = data
   const fraction = (t: number): number => ((t - first) / step - 0.5) / (steps - 1)
   return [fraction(start), fraction(Math.max(end, start + step))]
 }

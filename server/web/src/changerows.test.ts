@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { familyFilter, formatBefore, formatValue, onsetSpan, queryOf, remarkOf, type Change } from './changerows'
 
-const row = (name: string, measure: NonNullable<Change['measure']>): Change =>
-  ({ metric: { __name__: name }, before: 1, during: 20, rate: measure === 'rate', series: 1, measure })
+const row = (name: string, measure: Change['measure']): Change =>
+  ({ metric: { __name__: name }, before: 1, during: 20, rate: measure === 'rate', series: 1, measure, values: [] })
 
 test.each([
   [row('up', 'series'), '{"__name__"="up"}', '20 series'],

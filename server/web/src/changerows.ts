@@ -6,15 +6,15 @@ import { unitOfSeries } from './suggest'
 
 const rampEnds = { limit: 'toward its limit', plateau: 'and then stopped', reversal: 'and then jumped back', absence: 'until the series ended' }
 
-/** A row of /api/v1/changes. A node of release 0.6.0 omits measure and values. */
+/** A row of /api/v1/changes. */
 export interface Change {
   metric: Labels
   before: number
   during: number
   rate: boolean
   series: number
-  measure?: 'value' | 'rate' | 'average' | 'age' | 'series'
-  values?: (number | null)[]
+  measure: 'value' | 'rate' | 'average' | 'age' | 'series'
+  values: (number | null)[]
   before_from_peers?: boolean // the series is new, and before is the average of its peers
   before_unknown?: boolean // the series is new, and before was not measured
   ramp_end?: keyof typeof rampEnds // before and during are the two ends of a steady rise or fall
@@ -22,7 +22,7 @@ export interface Change {
 }
 
 /** The values of each row begin at start, and are step seconds apart. */
-export interface Changes { changes: Change[], start?: number, step?: number, history_seconds?: number }
+export interface Changes { changes: Change[], start: number, step: number, history_seconds?: number }
 
 /** The series of SLOs repeat one change for each window, and ALERTS_FOR_STATE repeats ALERTS. */
 const measured = ['__name__!=""', '__name__!~"slo:.*|ALERTS_FOR_STATE"']

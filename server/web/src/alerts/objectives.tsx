@@ -73,7 +73,7 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
         </th>
         <td class="word slo-budget forecast" data-label="Error budget remaining">
           <RemainingBudget of={o} href={graphOf(seriesOf('slo:error_budget_left:ratio', o), windowOf(o))} />
-          {o.exhaustion_estimate?.state === 'running_out' &&
+          {o.exhaustion_estimate.state === 'running_out' &&
             <small title="An estimate at the rate of the last hour">Runs out {timeLeftText(o.exhaustion_estimate.seconds)}</small>}
         </td>
         <td data-label="Success rate" {...exactProps(o.ratio)}>{successRate(o)}</td>

@@ -30,7 +30,7 @@ export interface Objective {
   events_query?: string // the rate of all events over $window
   ratio: number | null
   error_budget: { total: number, left: number | null }
-  exhaustion_estimate?: Exhaustion // a node of release 0.7.0 omits it
+  exhaustion_estimate: Exhaustion
   burn_rates: Record<string, number | null>
   alerts: { severity: string, conditions: { long_window: string, short_window: string, factor: number, holds: boolean }[] }[]
   history_seconds?: number // the part of the window that has events

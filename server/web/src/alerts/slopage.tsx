@@ -102,7 +102,7 @@ const withoutSeconds = (text: string): string => text.replace(/(\d:\d\d):\d\d/, 
 /** Shows when the budget is exhausted at the rate of the last hour. */
 function Forecast({ of }: { of: Objective }): JSX.Element {
   const estimate = of.exhaustion_estimate
-  switch (estimate?.state) {
+  switch (estimate.state) {
     case 'running_out':
       return <>{timeLeftText(estimate.seconds)}<small>Around {withoutSeconds(time(Date.parse(estimate.time) / 1000))}, at the rate of the last hour</small></>
     case 'not_running_out':
@@ -111,8 +111,6 @@ function Forecast({ of }: { of: Objective }): JSX.Element {
       return <>{isComplete(eventCoverage(of)) ? 'already exhausted' : 'over budget so far'}</>
     case 'insufficient_data':
       return <>unknown<small>No estimate, because {estimate.reason}</small></>
-    case undefined:
-      return <>unknown</>
   }
 }
 

@@ -40,7 +40,7 @@ export interface Node {
   bytes: number
   zone?: string
   diskFull?: boolean
-  health?: NodeHealth // absent in older releases
+  health?: NodeHealth
 }
 
 /** The health record of a node. A detail completes a sentence whose subject is the node. */

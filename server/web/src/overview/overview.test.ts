@@ -134,7 +134,8 @@ test('alerts are ok only if every rule is evaluated successfully', () => {
 })
 
 test('SLOs at risk are sorted by urgency', () => {
-  const slo = (name: string, state: Objective['state'], left: number | null) => ({ name, state, error_budget: { total: 0.001, left } })
+  const slo = (name: string, state: Objective['state'], left: number | null) =>
+    ({ name, state, error_budget: { total: 0.001, left }, exhaustion_estimate: { state: 'not_running_out' as const } })
   const all = [slo('fine', 'ok', 0.9), slo('low', 'ok', 0.1), slo('new', 'no_data', null), slo('slow', 'ticket', 0.5), slo('fast', 'page', 0.8)]
   expect(atRisk(all).map(o => o.name)).toEqual(['fast', 'slow', 'low'])
   expect(sloSummary(all)).toEqual({ state: 'failing', headline: '3 at risk', detail: '5 SLOs, 1 without data' })

@@ -26,10 +26,10 @@ export function SLOsAtRisk({ objectives }: { objectives: Objective[] }): JSX.Ele
       <thead><tr><th scope="col">SLO</th><th scope="col">State</th><th scope="col">Error budget remaining</th><th scope="col" class="number wide">Burn rate (1h)</th></tr></thead>
       <tbody>{risky.slice(0, maxListed).map(o => <tr key={sloKey(o)}>
         <th scope="row"><a href={pageOf(o)}>{o.name}</a> <i>{o.target}&nbsp;% over {o.window}</i> {o.stored && <OwnerBadge of={o.stored} />}</th>
-        <td class="word">{o.state === 'ok' ? (o.exhaustion_estimate?.state === 'running_out' ? 'running out' : 'low budget') : <SLOState of={o} />}</td>
+        <td class="word">{o.state === 'ok' ? (o.exhaustion_estimate.state === 'running_out' ? 'running out' : 'low budget') : <SLOState of={o} />}</td>
         <td class="word">
           <RemainingBudget of={o} />
-          {o.exhaustion_estimate?.state === 'running_out' && <i title="An estimate at the rate of the last hour">Runs out {timeLeftText(o.exhaustion_estimate.seconds)}</i>}
+          {o.exhaustion_estimate.state === 'running_out' && <i title="An estimate at the rate of the last hour">Runs out {timeLeftText(o.exhaustion_estimate.seconds)}</i>}
         </td>
         <td class="wide"><BurnRate of={o} window="1h" /></td>
       </tr>)}</tbody>

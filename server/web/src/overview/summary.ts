@@ -42,7 +42,7 @@ export function atRisk<T extends Risk>(objectives: T[]): T[] {
   const left = (o: T): number => o.error_budget.left ?? 1
   const isAtRisk = (o: T): boolean => {
     if (o.state === 'no_data') return o.unmatched_selectors !== undefined || o.missing_selectors !== undefined
-    return o.state !== 'ok' || left(o) < lowBudget || o.exhaustion_estimate?.state === 'running_out'
+    return o.state !== 'ok' || left(o) < lowBudget || o.exhaustion_estimate.state === 'running_out'
   }
   return objectives.filter(isAtRisk).sort((a, b) => riskOrder.indexOf(a.state) - riskOrder.indexOf(b.state) || left(a) - left(b))
 }
