@@ -24,7 +24,7 @@ RELEASE_GO := go1.27.5
 # The latest release.
 RELEASED := 0e2d8045
 # The files in cmd/strandline/internal/compat that follow an upgrade step of the next release. See compat-check.
-CHANGED_PROGRAMS :=
+CHANGED_PROGRAMS := collect_test.go deltas_test.go
 # Only test-headroom compares with these earlier releases, which have no memory budget for jobs and for reads.
 BEFORE_JOBS := bbbf4ce2
 BEFORE_RULES := fcf1f6b6

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"math"
-	"strings"
 	"testing"
 	"time"
 
@@ -32,23 +31,13 @@ func (c *trio) purge(name string) error {
 	return c.nodes[name].db.Purge(c.t.Context(), c.nodes[name].node.SyncAll)
 }
 
-// TestDelete: nothing is deleted while a node would not understand it, and the refusal names that
-// node. Then what is deleted is gone on all nodes, also on one that was down, and whether a node has
-// freed its disk of it or not.
+// TestDelete checks that deleted samples are gone on all nodes, including one that was down, before and after a purge.
 func TestDelete(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
-		c.old = "n3"
 		c.startAll()
 		c.mustWrite("n1", 0, 100)
 		c.await("readiness", c.nodes["n1"].node.Ready)
-		if err := c.tryDelete("n1", "1", math.MinInt64, math.MaxInt64); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "node n3") {
-			t.Fatal(err)
-		}
-		c.checkAll()
-		c.stop("n3")
-		c.old = ""
-		c.start("n3")
 		c.delete("n2", "1", math.MinInt64, math.MaxInt64)
 		c.flush("n2")
 		c.checkAll()

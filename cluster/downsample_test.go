@@ -47,7 +47,6 @@ func TestDownsampling(t *testing.T) {
 		c.awaitWithheld("n1")
 		c.confirmRetention("n1")
 		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Rules[0].DownsampleAfter > 0 })
-		c.raiseLevel(engine.LevelVerified) // Downsampling requires this level, and raising it requires n3.
 		c.stop("n3")
 		c.await("the downsampling", func() error {
 			c.upkeep()
@@ -90,12 +89,6 @@ func TestDownsampling(t *testing.T) {
 			}
 		}
 		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Rules[0].DownsampleAfter == 0 })
-		for name, m := range c.nodes { // exports depend on it
-			if before := m.db.DownsampledBefore(); before < 3700_000 {
-				t.Errorf("%s: without the rule, data is downsampled before %d, want all of it", name, before)
-			}
-		}
-		c.raiseLevel(engine.LevelNewest)
 		c.await("the record of the downsampling on the node without replicas", func() error {
 			clk.Advance(time.Second)
 			if before := c.nodes["n4"].db.DownsampledBefore(); before < 3700_000 {
@@ -103,36 +96,25 @@ func TestDownsampling(t *testing.T) {
 			}
 			return nil
 		})
+		for name, m := range c.nodes { // exports depend on it
+			if before := m.db.DownsampledBefore(); before < 3700_000 {
+				t.Errorf("%s: without the rule, data is downsampled before %d, want all of it", name, before)
+			}
+		}
 	})
 }
 
-// TestNewestLevelImpliesNoDownsampling matters because nearly every cluster reaches that level.
+// TestNewestLevelImpliesNoDownsampling matters because every cluster reaches that level.
 func TestNewestLevelImpliesNoDownsampling(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
 		c.startAll()
-		c.raiseLevel(engine.LevelNewest)
+		c.awaitFloor()
 		for name, m := range c.nodes {
 			if before := m.db.DownsampledBefore(); before != math.MinInt64 {
 				t.Errorf("%s: data is downsampled before %d", name, before)
 			}
 		}
-	})
-}
-
-// raiseLevel waits until every node has at least a feature level.
-func (c *trio) raiseLevel(want int) {
-	c.t.Helper()
-	c.await("the feature level", func() error {
-		for name, m := range c.nodes {
-			if err := m.db.RaiseLevel(c.t.Context(), want); err != nil {
-				return err
-			}
-			if level, _, _ := m.db.FeatureLevel(c.t.Context()); level < want {
-				return fmt.Errorf("%s has level %d", name, level)
-			}
-		}
-		return nil
 	})
 }
 

@@ -31,7 +31,7 @@ func (m *shardMachine) freeze() cut { return &shardCut{m: m, c: m.r.Freeze()} }
 // shardCut is a frozen generation of the head.
 type shardCut struct {
 	m    *shardMachine
-	c    *engine.Cut
+	c    *engine.FrozenHead
 	done bool
 }
 

@@ -97,7 +97,7 @@ func (b *bootstrap) requestAdmission(ctx context.Context, me *self, member strin
 		return nil, err
 	}
 	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: b.opts.Advertise, HTTP: b.opts.HTTP, Shards: b.storage.replicas.Len(),
-		Protocol: wire.ProtocolVersion, Level: b.storage.newestLevel(), Held: b.storage.held(),
+		Protocol: wire.ProtocolVersion, Level: b.storage.replicas.MaxLevel(), Held: b.storage.held(),
 		SeriesCapacity: b.opts.SeriesCapacity, Topology: b.opts.topology()})
 	if err != nil {
 		return nil, err

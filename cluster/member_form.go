@@ -132,8 +132,8 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 		return nil, err
 	}
 	members := map[string]string{me.Name: me.Incarnation}
-	level := b.storage.newestLevel()
-	defaults := engine.NewestDefaults(level)
+	level := b.storage.replicas.MaxLevel()
+	defaults := engine.DefaultsLabels
 	var others []self
 	for _, name := range slices.Sorted(maps.Keys(b.opts.Peers)) {
 		switch peer, answers := unformed[name]; {

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Entries of a new kind, which have a level (engine.LevelFirst), are proposed only when every
+// Entries of a level above engine.LevelFloor are proposed only when every
 // node understands them, also one that is down. That a node's binary does is not enough, since
 // it may be replaced by an older one before the entry comes. So when such an entry is wanted for
 // the first time, all nodes are asked, and then the cluster's level is raised in the map. Each
@@ -53,6 +53,20 @@ func (n *Node) RequireLevel(ctx context.Context, level int) error {
 			return wire.Unavailable("node %s has not yet upgraded its data format as this operation requires; retry later", behind)
 		}
 	}
+}
+
+// ConfirmedLevel implements engine.Leveler.
+func (n *Node) ConfirmedLevel() int {
+	m := n.clusterMap.Current()
+	if m == nil {
+		return 0
+	}
+
+	level := m.Level.Level
+	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
+		level = min(level, m.Nodes[name].Level)
+	}
+	return level
 }
 
 // LevelHold combines the holds of all nodes, so the hold of the cluster lasts for a week after its last node was upgraded.
@@ -108,14 +122,6 @@ func (n *Node) raiseCluster(ctx context.Context, m *placement.Map, level int) er
 	return n.clusterMap.IgnoreConflictIf(ctx, err, func(m *placement.Map) bool { return m.Level.Level >= level })
 }
 
-// newestLevel returns the highest feature level that this node supports and max-feature-level allows.
-func (st *storage) newestLevel() int {
-	if st.opts.old {
-		return engine.LevelFirst
-	}
-	return st.replicas.MaxLevel()
-}
-
 // held reports whether max-feature-level keeps this node below the level that it supports.
 func (st *storage) held() bool { return st.replicas.MaxLevel() < engine.LevelNewest }
 
@@ -135,9 +141,29 @@ func (n *Node) whyNotLevel(name string, level int) error {
 	return nil
 }
 
+// raiseClusterToFloor raises the level of a cluster that an earlier release has bootstrapped. It requires no confirmation
+// and ignores holds, because this node uses the level anyway, and can only communicate with releases that support it. The
+// 0.8.0 nodes then raise their data directories, which makes them purge deleted samples and record downsampled data.
+func (r *registrar) raiseClusterToFloor() {
+	m := r.clusterMap.Current()
+	if !m.Seeded || m.Level.Level >= engine.LevelFloor {
+		return
+	}
+
+	err := r.clusterMap.Change(func(c *model.RecordChange) error {
+		return placement.Put(c, placement.LevelKey, m.Level.Rev, &placement.LevelRecord{Level: engine.LevelFloor})
+	})
+	if err != nil { // The next run repeats this.
+		r.opts.Logger.Debug("cluster: failed to raise the feature level", "err", err)
+		return
+	}
+	r.opts.Logger.Info("cluster: raised the feature level; no node can be rolled back to a version before 0.8.0, even if it has max-feature-level",
+		"level", engine.LevelFloor)
+}
+
 // raiseDataLevel raises the feature level of the data directory to that of the cluster.
 func (r *registrar) raiseDataLevel() {
-	if err := r.storage.replicas.RaiseLevel(min(r.clusterMap.Current().Level.Level, r.storage.newestLevel())); err != nil {
+	if err := r.storage.replicas.RaiseLevel(min(r.clusterMap.Current().Level.Level, r.storage.replicas.MaxLevel())); err != nil {
 		r.opts.Logger.Warn("cluster: failed to upgrade the data format to the cluster's feature level", "err", err)
 	}
 }

@@ -2,185 +2,128 @@ package cluster
 
 import (
 	"encoding/json"
-	"errors"
-	"os"
-	"path/filepath"
-	"strings"
+	"fmt"
+	"math"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// raised tells whether binaries that know of no levels refuse a node's folder.
-func (c *trio) raised(name string) bool {
+// awaitFloor waits until every running node knows that all nodes have reached the floor.
+func (c *trio) awaitFloor() {
 	c.t.Helper()
-	b, err := os.ReadFile(filepath.Join(c.dir, name, "FORMAT"))
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return !strings.Contains(string(b), `"version":1,`)
-}
-
-// refusesLevel checks that entries of a level are not proposed because of a node.
-func (c *trio) refusesLevel(at, because, why string) {
-	c.t.Helper()
-	err := c.nodes[at].node.RequireLevel(c.t.Context(), engine.LevelLowerCut)
-	if !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "node "+because) || !strings.Contains(err.Error(), why) {
-		c.t.Fatalf("%s: %v", at, err)
-	}
-	for name := range c.peers {
-		if c.raised(name) {
-			c.t.Fatalf("%s can't go back to an older version, and nothing was gained by it", name)
-		}
-	}
-}
-
-// TestLevel: log entries of a new kind wait until every node has raised its folder, and nothing
-// is raised while one can't.
-func TestLevel(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := emptyTrio(t, Options{}, nil)
-		c.old = "n3"
-		c.startAll()
-		c.mustWrite("n1", 0, 10)
-		c.await("readiness", c.nodes["n1"].node.Ready)
-		c.refusesLevel("n1", "n3", "upgrade it")
-		c.refusesLevel("n3", "n3", "upgrade it")
-		c.stop("n3")
-		c.refusesLevel("n2", "n3", "is unreachable")
-		c.old = ""
-		c.start("n3")
-		for _, name := range []string{"n2", "n1", "n3"} {
-			c.await("the level", func() error { return c.nodes[name].node.RequireLevel(t.Context(), engine.LevelLowerCut) })
-		}
-		for name := range c.peers {
-			if !c.raised(name) {
-				t.Errorf("an older version would open the folder of %s", name)
+	c.await("the feature level", func() error {
+		for name, m := range c.nodes {
+			if level := m.node.ConfirmedLevel(); level != engine.LevelFloor {
+				return fmt.Errorf("%s has confirmed level %d", name, level)
 			}
 		}
-		c.stop("n3")
-		c.stop("n1")
-		c.start("n1")
-		if err := c.nodes["n1"].node.RequireLevel(t.Context(), engine.LevelLowerCut); err != nil { // n3 has said it
-			t.Error(err)
-		}
-		if s := c.nodes["n1"].node.Status(t.Context()); s.Level != engine.LevelLowerCut || s.Nodes[2].Answers || s.Nodes[2].Level != engine.LevelLowerCut {
-			t.Errorf("%+v", s)
-		}
-		b, err := json.Marshal(&entrant{Name: "n5", Incarnation: "5", Address: "n5:1", Shards: 4, Protocol: wire.ProtocolVersion})
+		return nil
+	})
+}
+
+// recordLevel changes the map as if a stopped 0.8.0 node and the cluster had not been raised above a level.
+func (c *trio) recordLevel(via, stopped string, level int) {
+	c.t.Helper()
+	n := c.nodes[via].node
+	c.await("the change of the map", func() error {
+		m, err := n.clusterMap.Fresh(c.t.Context())
 		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.nodes["n1"].node.answerEnter(t.Context(), b); !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), "n5") || !strings.Contains(err.Error(), "upgrade") {
-			t.Errorf("a node of an older version enters: %v", err)
-		}
-		c.join("n4", "n2")
-		if !c.raised("n4") {
-			t.Error("an older version would open the folder of a node that has entered")
-		}
-		if err := c.nodes["n4"].node.RequireLevel(t.Context(), engine.LevelLowerCut); err != nil {
-			t.Error(err)
-		}
-		c.mustWrite("n4", 10, 10)
-		c.checkAll()
-	})
-}
-
-// TestLevelOfFolder: a cluster that begins with one folder has the level of that, be it a single
-// node's or what is left of a cluster.
-func TestLevelOfFolder(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := emptyTrio(t, Options{}, nil)
-		c.single(true)
-		raised := errors.New("raised")
-		_, err := engine.Open(filepath.Join(c.dir, "n1"), &engine.Options{Replicate: func(r *engine.Replicas) (engine.Committer, error) {
-			return nil, errors.Join(raised, r.RaiseLevel(engine.LevelLowerCut))
-		}})
-		if !errors.Is(err, raised) || !c.raised("n1") {
-			t.Fatal(err)
-		}
-		began := func() {
-			t.Helper()
-			c.startAll()
-			for name := range c.peers {
-				if !c.raised(name) {
-					t.Errorf("an older version would open the folder of %s", name)
-				}
-				if err := c.nodes[name].node.RequireLevel(t.Context(), engine.LevelLowerCut); err != nil {
-					t.Errorf("%s: %v", name, err)
-				}
-			}
-			c.joined("n2")
-			c.joined("n3")
-			c.checkAll()
-			for name := range c.peers {
-				c.stop(name)
-			}
-		}
-		began()
-		for _, name := range []string{"n2", "n3"} {
-			if err := os.RemoveAll(filepath.Join(c.dir, name)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if _, err := c.recover("n1", vfs.OS{}, true); err != nil {
-			t.Fatal(err)
-		}
-		began()
-	})
-}
-
-func TestHeldNodeHoldsCluster(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := emptyTrio(t, Options{}, nil)
-		c.engine = func(name string, o *engine.Options) {
-			if name == "n3" {
-				o.MaxLevel = new(engine.LevelFirst)
-			}
-		}
-		c.startAll()
-		c.await("readiness", c.nodes["n1"].node.Ready)
-		c.refusesLevel("n1", "n3", "max-feature-level")
-		c.refusesLevel("n3", "n3", "max-feature-level")
-		c.stop("n3")
-		c.engine = nil
-		c.start("n3")
-		c.await("the level", func() error { return c.nodes["n1"].node.RequireLevel(t.Context(), engine.LevelHistograms) })
-	})
-}
-
-// TestLastUpgradedNodeHoldsCluster checks that the hold of one node keeps the traffic on the others from raising the level.
-func TestLastUpgradedNodeHoldsCluster(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := emptyTrio(t, Options{}, nil)
-		c.engine = func(_ string, o *engine.Options) { o.MaxLevel = new(engine.LevelFirst) }
-		c.startAll()
-		c.await("readiness", c.nodes["n1"].node.Ready)
-		c.engine = func(name string, o *engine.Options) {
-			o.RecordCreation = true
-			if name == "n3" { // An earlier release records nothing about itself.
-				require.NoError(t, os.Remove(filepath.Join(c.dir, name, "STRANDLINE.OWNER")))
-			}
-		}
-		for _, name := range []string{"n1", "n2", "n3"} {
-			c.stop(name)
-			c.start(name)
-		}
-		n1 := c.nodes["n1"]
-		c.await("the hold of n3", func() error {
-			_, _, err := n1.db.FeatureLevel(t.Context())
 			return err
+		}
+		record := m.Nodes[stopped]
+		record.Level = level
+		return n.clusterMap.Change(func(change *model.RecordChange) error {
+			if err := placement.Put(change, placement.NodePrefix+stopped, record.Rev, &record); err != nil {
+				return err
+			}
+			return placement.Put(change, placement.LevelKey, m.Level.Rev, &placement.LevelRecord{Level: level})
 		})
-		require.ErrorContains(t, n1.db.KeepLateSamples(t.Context()), "is postponed until")
-		require.NotNil(t, n1.node.Status(t.Context()).LevelHold)
-
-		c.await("the level", func() error { return n1.db.RaiseLevel(t.Context(), engine.LevelNewest) })
-		require.NoError(t, n1.db.KeepLateSamples(t.Context()))
-		require.Nil(t, n1.node.Status(t.Context()).LevelHold)
 	})
+}
+
+func TestLevelRequiresEveryNode(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.startAll()
+		c.awaitFloor()
+		n1 := c.nodes["n1"].node
+		err := n1.RequireLevel(t.Context(), engine.LevelNewest+1)
+		require.ErrorIs(t, err, model.ErrUnavailable)
+		require.ErrorContains(t, err, "upgrade it")
+
+		c.stop("n3")
+		require.NoError(t, n1.RequireLevel(t.Context(), engine.LevelFloor), "n3 has confirmed it")
+		status := n1.Status(t.Context())
+		require.Equal(t, []int{engine.LevelFloor, engine.LevelFloor}, []int{status.Level, status.Nodes[2].Level})
+
+		c.recordLevel("n1", "n3", 0)
+		c.await("the rejection", func() error {
+			if n1.ConfirmedLevel() != 0 || n1.clusterMap.Current().Level.Level != engine.LevelFloor {
+				return fmt.Errorf("the map has %+v", n1.clusterMap.Current().Level)
+			}
+			return nil
+		})
+		require.ErrorContains(t, n1.RequireLevel(t.Context(), engine.LevelFloor), "node n3 must confirm")
+
+		c.start("n3")
+		c.await("the level", func() error { return n1.RequireLevel(t.Context(), engine.LevelFloor) })
+	})
+}
+
+func TestNodeBelowLevelCannotJoin(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.startAll()
+		c.awaitFloor()
+		for remedy, held := range map[string]bool{"upgrade that node": false, "max-feature-level holds node n5": true} {
+			request, err := json.Marshal(&entrant{Name: "n5", Incarnation: "5", Address: "n5:1", Shards: 4, Protocol: wire.ProtocolVersion,
+				Level: engine.LevelFloor - 1, Held: held})
+			require.NoError(t, err)
+
+			_, err = c.nodes["n1"].node.answerEnter(t.Context(), request)
+			require.ErrorIs(t, err, ErrIdentity)
+			require.ErrorContains(t, err, remedy)
+		}
+
+		c.join("n4", "n2")
+		require.NoError(t, c.nodes["n4"].node.RequireLevel(t.Context(), engine.LevelFloor))
+	})
+}
+
+// A 0.8.0 node at level 7 can have imported downsampled data without recording that.
+func TestNodeBelowFloorMayHaveDownsampled(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.startAll()
+		c.awaitFloor()
+		n1 := c.nodes["n1"]
+		c.stop("n3")
+		c.recordLevel("n1", "n3", 7)
+		c.await("the level of n3", func() error {
+			if level := n1.node.ConfirmedLevel(); level != 7 {
+				return fmt.Errorf("the confirmed level is %d", level)
+			}
+			return nil
+		})
+		require.Greater(t, n1.db.DownsampledBefore(), int64(math.MinInt64))
+
+		c.start("n3")
+		c.awaitFloor()
+		require.EqualValues(t, int64(math.MinInt64), n1.db.DownsampledBefore())
+	})
+}
+
+func TestHoldOfClusterCoversAllNodes(t *testing.T) {
+	early := &engine.LevelHold{Level: 12, Until: time.UnixMilli(1)}
+	late := &engine.LevelHold{Level: 13, Until: time.UnixMilli(2)}
+	require.Nil(t, joinHolds(nil, nil))
+	require.Equal(t, late, joinHolds(nil, late))
+	require.Equal(t, &engine.LevelHold{Level: early.Level, Until: late.Until}, joinHolds(early, late))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -101,6 +102,7 @@ func (c *clusterMap) load() error {
 		if len(names)+len(me.Without) <= placement.Replication { // those that were left out are to come
 			on = slices.Sorted(slices.Values(slices.Concat(names, me.Without)))
 		}
+		m.Level.Level = engine.LevelFloor
 		if me.Restored != nil {
 			m.Level.Level = c.n.replicas.Level()
 		}

@@ -32,6 +32,7 @@ func (n *Node) SetSeriesCapacity(series int) {
 func (r *registrar) run() {
 	for saw := uint64(0); ; {
 		wait := reconcileEvery
+		r.raiseClusterToFloor()
 		r.raiseDataLevel()
 		if r.register() {
 			wait = rejoinPause

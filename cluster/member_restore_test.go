@@ -194,7 +194,7 @@ func TestRestoreIntoCluster(t *testing.T) {
 				c.requireComplete()
 				for name, m := range c.nodes {
 					require.Equal(t, identityVersion, m.node.identity.get().Version, "an earlier release can open the directory")
-					require.Equal(t, engine.LevelSplits, m.node.clusterMap.Current().Level.Level)
+					require.Equal(t, engine.LevelFloor, m.node.clusterMap.Current().Level.Level)
 					for i := range 8 {
 						require.False(t, m.node.replicas.Shard(i).Manifest().Installed, "%s has fetched shard %d", name, i)
 					}

@@ -49,7 +49,6 @@ func TestAutoShards(t *testing.T) {
 				for name, m := range c.nodes {
 					layout := m.node.replicas.Layout()
 					require.Equal(t, []int{tc.want, tc.want}, []int{layout.Base, layout.Shards}, name)
-					require.Less(t, m.node.replicas.Level(), engine.LevelSplits, name)
 				}
 			})
 		})
@@ -79,7 +78,6 @@ func TestJoiningNodeAdoptsFewerShards(t *testing.T) {
 		c.checkAll()
 		for name, m := range c.nodes {
 			require.Equal(t, 1, m.node.replicas.Len(), name)
-			require.Less(t, m.node.replicas.Level(), engine.LevelSplits, name)
 		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -25,9 +24,6 @@ func (s sharding) String() string {
 
 // baseShards returns the number of shards before any split.
 func (st *storage) baseShards() int {
-	if st.replicas.Level() < engine.LevelSplits { // a concurrent join may be changing the layout
-		return st.replicas.Len()
-	}
 	return st.replicas.Layout().Base
 }
 
@@ -59,14 +55,21 @@ func (b *bootstrap) checkFoundersSharding(unformed map[string]helloAnswer) error
 	return nil
 }
 
+// levelSplits is the feature level to which releases up to 0.8.0 raise a cluster before its first split.
+const levelSplits = 6
+
 // checkRecordedShards fails if the cluster map has shards that this node lacks, although no shard can have been
 // split. That happens if nodes with an older version bootstrapped the cluster without comparing their shards.
 func (st *storage) checkRecordedShards(m *placement.Map) error {
-	if have := st.replicas.Layout().Shards; len(m.Shards) > have && max(m.Level.Level, st.replicas.Level()) < engine.LevelSplits {
-		return stopError{fmt.Errorf("%w: this data directory was created with shards %d, but other nodes were created with more; empty %s and restart this node with their shards setting",
-			ErrIdentity, have, st.opts.Dir)}
+	have := st.replicas.Layout().Shards
+	if len(m.Shards) <= have || m.Level.Level >= levelSplits {
+		return nil
 	}
-	return nil
+	if st.replicas.SplitStatus().Target > st.baseShards() { // A split does not wait until the level is raised.
+		return nil
+	}
+	return stopError{fmt.Errorf("%w: this data directory was created with shards %d, but other nodes were created with more; empty %s and restart this node with their shards setting",
+		ErrIdentity, have, st.opts.Dir)}
 }
 
 // confirmSplit checks that a quorum of the group's voters can apply a split from this node, and that no reachable
@@ -75,6 +78,8 @@ func (st *storage) checkRecordedShards(m *placement.Map) error {
 func (g *group) confirmSplit(ctx context.Context) error {
 	voters := g.voters()
 	confirmed := 0
+	local := g.node.replicas.SplitStatus()
+	isRequested := local.Target > local.Shards
 	for _, s := range voters {
 		name := string(s.Address)
 		if name != g.node.name && !g.node.peers.Reachable(name) {
@@ -85,7 +90,8 @@ func (g *group) confirmSplit(ctx context.Context) error {
 		case shardingOf(&peer) != g.node.storage.sharding():
 			return fmt.Errorf("%w: the data directory of node %s was created with %v, but that of this node with %v; empty the directory that differs from the other nodes, and restart its node with their settings",
 				ErrIdentity, name, shardingOf(&peer), g.node.storage.sharding())
-		case peer.Split == nil:
+		case peer.Split == nil, // a 0.8.0 node below levelSplits
+			!isRequested && peer.Split.Target == peer.BaseShards: // Only the layout of this node shows a split.
 			return fmt.Errorf("%w: node %s has not enabled shard splits; if none was requested, check that all data directories were created with the same shards setting", model.ErrUnavailable, name)
 		default:
 			confirmed++

@@ -111,6 +111,9 @@ func TestRecordedShardsAreNoSplit(t *testing.T) {
 		n := c.nodes["n1"].node
 		c.await("readiness", n.Ready)
 		_ = n.clusterMap.Change(func(ch *model.RecordChange) error { // the node may stop before it responds
+			if err := placement.Put(ch, placement.LevelKey, n.clusterMap.Current().Level.Rev, &placement.LevelRecord{}); err != nil {
+				return err
+			}
 			return placement.Put(ch, placement.ShardKey(7), 0, &placement.ShardRecord{Replicas: []string{"n1"}})
 		})
 		if err := <-failed; !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), "created with shards 4, but other nodes were created with more") || n.replicas.Len() != 4 {

@@ -311,7 +311,6 @@ func TestRemovedLeadersRetire(t *testing.T) {
 func TestStatusWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
-		require.NoError(t, c.first().RequireLevel(t.Context(), engine.LevelSplits))
 		for _, name := range c.first().clusterMap.Current().Shards[0].Replicas[:2] {
 			c.stop(name)
 		}

@@ -19,7 +19,7 @@ type helloAnswer struct {
 	Now       int64  `json:"now,omitempty"`   // by its clock, in milliseconds
 	Level     int    `json:"level,omitempty"` // of log entries, the newest that it understands
 	Held      bool   `json:"held,omitempty"`  // max-feature-level limits Level
-	// Defaults is the node's engine.NewestDefaults. Releases before 0.9.0 omit it.
+	// Defaults is the newest engine.CreationDefaults that the node supports. Releases before 0.9.0 omit it.
 	Defaults int `json:"defaults,omitempty"`
 	// Protocol is the node's wire.ProtocolVersion. Releases before 0.7.0 omit it.
 	Protocol uint64 `json:"protocol,omitempty"`
@@ -87,9 +87,9 @@ func helloWith(ctx context.Context, l *rpc.Link, request []byte) (s helloAnswer,
 
 // sayHello returns the identity and the capabilities of this node, for the node named to.
 func (n *Node) sayHello(to string) helloAnswer {
-	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.storage.newestLevel(),
+	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.storage.replicas.MaxLevel(),
 		Held: n.storage.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.Report(n.name).Revision}
-	a.Defaults = engine.NewestDefaults(a.Level)
+	a.Defaults = engine.DefaultsLabels
 	a.Protocol = n.protocol.Version
 	a.LevelHold = n.replicas.LevelHold()
 	a.BaseShards = n.storage.baseShards()
@@ -97,10 +97,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 	a.PreferredShards = n.storage.preferredShards()
 	a.Placement = &mover.PlacementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes(), Healing: n.mover.HealingStatus()}
 	a.Placement.SeriesBytes = n.replicas.SeriesMemoryByShard()
-	if n.replicas.Level() >= engine.LevelSplits {
-		split := n.replicas.SplitStatus()
-		a.Split = &split
-	}
+	a.Split = new(n.replicas.SplitStatus())
 	a.Retention = *n.replicas.RetentionReport()
 	a.FreeSeriesBytes = n.seriesMemory.localFree()
 	a.HistoryFull = n.seriesMemory.localHistoryFull()

@@ -109,7 +109,6 @@ type Options struct {
 
 	passed  func() time.Duration         // what has passed since some moment; clock.SinceBoot outside tests
 	tap     tap                          // nil outside tests
-	old     bool                         // tests: a node without feature levels
 	onPhase func(*Node, *placement.Move) // tests hear of a move before its next phase is written down
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/reads"
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -50,7 +49,7 @@ func ParseLevel(s string) (Level, error) {
 // group has no leader or no quorum before ctx ends or the commit timeout expires, unless Partial allows that.
 func (n *Node) Sync(ctx context.Context, w Wanted) (context.Context, time.Duration, error) {
 	unknown := func(a model.ShardIndex) bool { return a.Shard >= n.replicas.Len() }
-	if slices.ContainsFunc(w.Applied, unknown) && n.replicas.Level() >= engine.LevelSplits {
+	if slices.ContainsFunc(w.Applied, unknown) {
 		if err := n.learnShards(ctx); err != nil {
 			return ctx, 0, err
 		}

@@ -19,7 +19,7 @@ func TestRemoteReadsOfTieredBlocks(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		exprs := []string{`quantile_over_time(0.5, {__name__=~".+"}[1m])`, `sum(quantile_over_time(0.5, {__name__=~".+"}[1m]))`}
 		for _, expr := range exprs {
-			c := newTierTrio(t, Options{TrailingLogs: 1}, "")
+			c := newTierTrio(t, Options{TrailingLogs: 1})
 			want, _, err := c.ask(c.working()["n1"], "n1", Wanted{Level: Linearizable}, expr, 300)
 			if err != nil || want == "" {
 				t.Fatalf("%s returned %q, %v", expr, want, err)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -43,8 +42,6 @@ func TestRemoteRollups(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const series, samples, days = 6, 3 * 24 * 120, 3
 		c := newTrio(t, Options{})
-		c.raiseLevel(engine.LevelSharedRollups) // Below it, the rollups of chunks with counter resets cannot serve rates.
-		time.Sleep(5 * time.Second)             // The nodes enable the format in the background.
 		b := &model.Batch{}
 		for s := range series {
 			from := len(b.T)

@@ -29,10 +29,10 @@ type tierTrio struct {
 	objects map[string]engine.ObjectOptions // overrides by node
 }
 
-func newTierTrio(t *testing.T, o Options, old string) *tierTrio {
+func newTierTrio(t *testing.T, o Options) *tierTrio {
 	clk := clock.NewManual(time.Unix(200*24*3600, 0))
 	c := &tierTrio{trio: emptyTrio(t, o, nil), clock: clk, store: objstoretest.NewMem(clk.Now), objects: map[string]engine.ObjectOptions{}}
-	c.old, c.engine = old, func(name string, o *engine.Options) {
+	c.engine = func(name string, o *engine.Options) {
 		o.Shards, o.Clock, o.Objects = 1, clk, engine.ObjectOptions{Store: c.store, TierAfter: 60 * 24 * time.Hour}
 		if objects, ok := c.objects[name]; ok {
 			o.Objects = objects
@@ -94,7 +94,7 @@ func (c *tierTrio) tierBytes() (bytes int64) {
 // TestClusterSnapshotReadsReplacedObjects restores the disks of all nodes after their object was replaced and deleted.
 func TestClusterSnapshotReadsReplacedObjects(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c, names := newTierTrio(t, Options{}, ""), []string{"n1", "n2", "n3"}
+		c, names := newTierTrio(t, Options{}), []string{"n1", "n2", "n3"}
 		c.awaitTier(1, 1, names...)
 		key := func(name string) string {
 			m, err := shard.ReadManifest(vfs.OS{}, path.Join(c.dir, name, "shards", "000"))
@@ -140,7 +140,7 @@ func TestClusterSnapshotReadsReplacedObjects(t *testing.T) {
 
 func TestNodesReportBackupKeep(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newTierTrio(t, Options{}, "")
+		c := newTierTrio(t, Options{})
 		c.restartWith("n2", engine.ObjectOptions{Store: c.store, BackupKeep: time.Hour})
 		c.await("the reports", func() error {
 			uses, err := c.nodes["n1"].node.ObjectUses(t.Context())
@@ -154,7 +154,7 @@ func TestNodesReportBackupKeep(t *testing.T) {
 
 func TestTierStoresOneCopy(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newTierTrio(t, Options{TrailingLogs: 1}, "")
+		c := newTierTrio(t, Options{TrailingLogs: 1})
 		c.awaitTier(1, 1, "n1", "n2", "n3")
 		if stored, one := c.tierBytes(), c.nodes["n1"].db.Stats().Tier.Bytes; stored != one {
 			t.Errorf("the bucket has %d bytes for a block of %d", stored, one)
@@ -195,7 +195,7 @@ func TestTierStoresOneCopy(t *testing.T) {
 // TestTierUploaderIsPartitioned lets a deposed leader finish its upload after the new one has.
 func TestTierUploaderIsPartitioned(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newTierTrio(t, Options{}, "")
+		c := newTierTrio(t, Options{})
 		var first atomic.Bool
 		uploading, resume, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 		c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
@@ -248,13 +248,7 @@ func TestTierUploaderIsPartitioned(t *testing.T) {
 
 func TestTierRequiresAQuorum(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newTierTrio(t, Options{}, "n3")
-		c.awaitTierError("node n3 runs an older version")
-		if c.tierBytes() > 0 || c.raised("n1") {
-			t.Fatal("the tier has started in a cluster with an old node")
-		}
-
-		c.old = ""
+		c := newTierTrio(t, Options{})
 		for _, name := range []string{"n2", "n3"} {
 			c.restartWith(name, engine.ObjectOptions{Store: objstoretest.NewMem(time.Now), TierAfter: time.Hour})
 		}
@@ -312,7 +306,7 @@ func TestPurgeOnAFollowerWaitsForTheTier(t *testing.T) {
 
 func TestConfirmObjectComparesSamples(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newTierTrio(t, Options{}, "")
+		c := newTierTrio(t, Options{})
 		var compared atomic.Bool
 		c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
 			if r.Method != objstoretest.Put || !strings.Contains(r.Key, "/tier/") {

@@ -158,7 +158,6 @@ func TestRetentionRules(t *testing.T) {
 				}
 			}
 		}
-		c.old = "n3"
 		c.startAll()
 		c.mustWrite("n1", clk.Now().Unix(), 10)
 		c.flush("n2")
@@ -166,14 +165,6 @@ func TestRetentionRules(t *testing.T) {
 		c.upkeep()
 		clk.Advance(2 * time.Hour)
 		c.upkeep()
-		c.checkAll() // not even the default retention applies, because it would delete the series of rule 1
-		if c.raised("n1") || !c.nodes["n1"].db.Stats().RulesPending {
-			t.Fatal("the rules were used although n3 does not support them")
-		}
-
-		c.stop("n3")
-		c.old = ""
-		c.start("n3")
 		c.mustWrite("n2", clk.Now().Unix(), 10)
 		c.awaitRules()
 		expire("3456789", day)

@@ -38,7 +38,7 @@ type replayNode struct {
 	db      *engine.DB // nil before the first start
 	rs      *engine.Replicas
 	pending map[uint64]*traceEvent // begun, with no end yet
-	cuts    map[uint64]*engine.Cut
+	cuts    map[uint64]*engine.FrozenHead
 	found   map[uint64]*traceEvent // by group: what an install that was cut short had left
 	damaged bool                   // what its log has is not known from here on
 	meta    uint64                 // the last cut of the metadata that was begun, all of it committed
@@ -247,7 +247,7 @@ func (n *replayNode) reopen() error {
 			return err
 		}
 	}
-	n.pending, n.cuts, n.found = map[uint64]*traceEvent{}, map[uint64]*engine.Cut{}, nil
+	n.pending, n.cuts, n.found = map[uint64]*traceEvent{}, map[uint64]*engine.FrozenHead{}, nil
 	return n.open()
 }
 

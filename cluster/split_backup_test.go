@@ -88,7 +88,6 @@ func TestContinuousBackupDuringSplit(t *testing.T) {
 		sync()
 		sync()
 		id, points := c.nodes["n1"].db.ObjectStatus().Store, map[time.Time]map[string]map[int64]uint64{}
-		require.NoError(t, c.first().RequireLevel(t.Context(), engine.LevelSplits))
 		require.NoError(t, c.nodes["n2"].db.Split(t.Context(), 2*fleetShards+1))
 		for i := 0; i <= 2 || c.first().replicas.Len() < 2*fleetShards+1; i++ {
 			require.Less(t, i, 200)
@@ -120,7 +119,7 @@ func TestContinuousBackupDuringSplit(t *testing.T) {
 // One replica has not replaced its blocks with the object when the shard is split, and another misses the split.
 func TestTierAfterSplit(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newTierTrio(t, Options{}, "")
+		c := newTierTrio(t, Options{})
 		var leader, pending string
 		c.await("the first object", func() error {
 			leader, pending = c.leaderOf(0)
@@ -132,7 +131,6 @@ func TestTierAfterSplit(t *testing.T) {
 		})
 		first := c.nodes[leader].node.replicas.Shard(0).Manifest()
 		shared, down := first.Objects()[0].Key, peers.Without(peers.Without([]string{"n1", "n2", "n3"}, leader), pending)[0]
-		require.NoError(t, c.nodes[leader].node.RequireLevel(t.Context(), engine.LevelSplits))
 		c.stop(down)
 		require.NoError(t, c.nodes[leader].db.Split(t.Context(), 2))
 		users := func() (shards map[int]int, _ error) {

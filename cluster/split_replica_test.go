@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
-	"github.com/strandline-db/strandline/engine"
 )
 
 // split requests a split, and waits until the map lists all shards.
@@ -98,7 +97,6 @@ func TestSplitWhileNodeIsDown(t *testing.T) {
 	for _, truncate := range []bool{false, true} {
 		t.Run(fmt.Sprint("truncate=", truncate), func(t *testing.T) {
 			withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
-				require.NoError(t, c.first().RequireLevel(t.Context(), engine.LevelSplits))
 				c.stop("n3")
 				c.split(2*fleetShards + 1)
 				for i := 0; truncate && i < 8; i++ {
@@ -135,7 +133,6 @@ func TestRecoverReplicaThatMissedSplits(t *testing.T) {
 	for _, live := range []bool{true, false} {
 		t.Run(fmt.Sprint("live=", live), func(t *testing.T) {
 			withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
-				require.NoError(t, c.first().RequireLevel(t.Context(), engine.LevelSplits))
 				c.checkAll()
 				c.stop("n3")
 				c.split(shards)

@@ -41,7 +41,6 @@ type trio struct {
 	joining map[string]string // nodes that enter, and at which address
 	adjust  func(o *Options)  // changes the options of one node; nil: nothing to change
 	alone   bool              // no node has others on its list
-	old     string            // the node that says nothing of levels
 	opts    Options
 	engine  func(name string, o *engine.Options) // nil: nothing to change
 	disk    func(name string) vfs.FS             // nil: unsyncedOS
@@ -187,7 +186,7 @@ func (c *trio) openWhile(name string, meanwhile func(*member)) (*member, error) 
 	if o.Network == nil {
 		o.Network = memHost{c.net, c.peers[name]}
 	}
-	o.Heartbeat, o.old = 100*time.Millisecond, name == c.old
+	o.Heartbeat = 100 * time.Millisecond
 	if o.CommitTimeout == 0 { // a busy machine takes long to elect; what is cut off knows it sooner
 		o.CommitTimeout = 30 * time.Second
 	}
@@ -208,7 +207,6 @@ func (c *trio) openWhile(name string, meanwhile func(*member)) (*member, error) 
 	ctx, cancel := context.WithTimeout(c.ctx, 20*time.Second)
 	defer cancel()
 	eo := &engine.Options{
-		ReadTemporality: true,
 
 		Shards: 4, Retention: -1, Logger: o.Logger, FS: vfs.NewFault(o.FS, m.sync), SegmentBytes: 1 << 20, ReplicateEarly: true,
 		OnFailure: func(err error) { c.t.Errorf("%s failed: %v", name, err) },

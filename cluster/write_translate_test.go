@@ -166,7 +166,6 @@ func TestForwardedDeltasStartAtPreviousSample(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "----", Options{}, func(t *testing.T, c *fleet) {
 		leader := c.nodes[c.shardLeader().node.name]
-		require.NoError(t, leader.db.EnableRuleWebhooks(t.Context()))
 		var want []int64
 		at := time.Now().Add(-time.Hour).UnixMilli()
 		previous := int64(0)

@@ -84,9 +84,6 @@ func (db *DB) appendIf(ctx context.Context, b *model.Batch, check func() error, 
 		return res, err
 	}
 	if slices.ContainsFunc(b.Exemplars, model.Exemplar.IsSummary) {
-		if err := db.requireLevel(ctx, LevelSummaries); err != nil {
-			return res, err
-		}
 		if err := db.recordDownsampled(ctx); err != nil {
 			return res, err
 		}
@@ -95,7 +92,7 @@ func (db *DB) appendIf(ctx context.Context, b *model.Batch, check func() error, 
 	if err != nil {
 		return res, err
 	}
-	if b, err = db.prepareTemporality(ctx, b); err != nil {
+	if err := db.declareDeltas(ctx, b); err != nil {
 		return res, err
 	}
 	if res, err = store(ctx, b); err != nil {

@@ -54,15 +54,13 @@ func (db *DB) runTask(ctx context.Context, fn func(ctx context.Context) error) b
 // background runs the periodic tasks until ctx ends. Each has its own goroutine, because a compaction can take
 // hours, during which the head must still be flushed.
 func (db *DB) background(ctx context.Context) {
-	db.wg.Go(func() { db.each(ctx, maintainTick, db.Maintain) })
+	db.wg.Go(func() { db.each(ctx, maintainTick, db.unlessBelowFloor(db.Maintain)) })
 	db.wg.Go(func() { db.each(ctx, 30*time.Minute, db.metadataExpirer()) })
 	db.wg.Go(func() { db.eachWhileActive(ctx, tick, db.sweep) })
-	db.wg.Go(func() { db.eachWhileActive(ctx, tick, db.upgradeEncodings) })
 	if db.opts.Replicate != nil {
 		db.wg.Go(func() { db.each(ctx, tick, db.announceDownsampled) })
 	}
 	db.wg.Go(func() { db.eachWhileActive(ctx, tick, db.tier.Run) })
-	db.wg.Go(func() { db.eachWhileActive(ctx, warnTick, db.retryTemporalityLevel) })
 	db.wg.Go(func() { db.eachWhileActive(ctx, warnTick, db.limiter.Warner(db.opts.Clock, db.opts.Logger)) })
 	db.wg.Go(func() {
 		db.eachWhileActive(ctx, warnTick, func(context.Context) error {
@@ -75,7 +73,7 @@ func (db *DB) background(ctx context.Context) {
 	flushed := slices.Repeat([]time.Time{started}, len(db.shards()))
 	ages := db.loadFlushAges()
 	var growth walGrowth
-	db.eachWhileActive(ctx, tick, func(ctx context.Context) error {
+	db.eachWhileActive(ctx, tick, db.unlessBelowFloor(func(ctx context.Context) error {
 		// Without writes, nothing else would notice a removed data directory before the next flush.
 		if err := db.log.CheckInPlace(); err != nil {
 			return err
@@ -96,7 +94,7 @@ func (db *DB) background(ctx context.Context) {
 			return err
 		}
 		return db.flushDue(ctx, flushed)
-	})
+	}))
 }
 
 // flushDue flushes the shards that are due, and updates their times in flushed. It skips a shard whose blocks are

@@ -181,7 +181,8 @@ func (b *backup) recordVerification() {
 
 // addFormat must follow the shards, so that the feature level covers all they contain.
 func (b *backup) addFormat() error {
-	return b.addFile(datadir.FormatName, datadir.Format{Layout: b.info.layout(), PairLabel: b.db.set.PairLabel, Level: b.db.set.Level()}.Encode())
+	level := max(b.db.set.Level(), LevelFloor) // See copyWithWAL, which writes blocks without raising the level.
+	return b.addFile(datadir.FormatName, datadir.Format{Layout: b.info.layout(), PairLabel: b.db.set.PairLabel, Level: level}.Encode())
 }
 
 // addMeta writes metadata and records as those of a single node.

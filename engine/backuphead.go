@@ -29,8 +29,7 @@ func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, las
 	if err != nil {
 		return nil, 0, err
 	}
-	s, err := shard.Open(shard.Options{ID: i, Dir: staging, FS: db.opts.FS, IndexCache: db.indexCache, FlushFiles: db.opts.flushFiles(db.set.Stored),
-		ColumnarHistograms: db.encodings.histograms.enabled.Load, DenseBlocks: db.encodings.dense.enabled.Load})
+	s, err := shard.Open(shard.Options{ID: i, Dir: staging, FS: db.opts.FS, IndexCache: db.indexCache, FlushFiles: db.opts.flushFiles(db.set.Stored)})
 	if err != nil {
 		return nil, 0, err
 	}

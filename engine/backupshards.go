@@ -30,7 +30,7 @@ type shardCopy struct {
 // addShards copies all shards of one layout, without delaying splits. The layout includes the splits that
 // any copy includes, and all earlier ones. A copy that lacks one of them is made again.
 func (b *backup) addShards(ctx context.Context) error {
-	l, copies := b.db.set.LayoutOf(b.db.set.Base), map[int]*shardCopy{}
+	l, copies := b.db.set.LayoutOf(b.db.set.Base()), map[int]*shardCopy{}
 	for i := 0; i < l.Shards; i++ {
 		if c := copies[i]; c != nil && c.lastSplit == l.LastSplit(i) {
 			continue
@@ -88,7 +88,7 @@ func (b *backup) copyShard(ctx context.Context, i, minSplit int) (c *shardCopy, 
 func (b *backup) retry(ctx context.Context, fn func() error) error {
 	for start := b.db.opts.Clock.Now(); ; {
 		err := fn()
-		if !errors.Is(err, model.ErrUnavailable) || b.o.Sync == nil || len(b.db.shards()) == b.db.set.Base || timing.Elapsed(b.db.opts.Clock, start, backupSplitWait) {
+		if !errors.Is(err, model.ErrUnavailable) || b.o.Sync == nil || len(b.db.shards()) == b.db.set.Base() || timing.Elapsed(b.db.opts.Clock, start, backupSplitWait) {
 			return err
 		}
 		b.synced = nil

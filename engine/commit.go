@@ -261,6 +261,10 @@ func (l *localLog) submit(ctx context.Context, r *request) error {
 }
 
 func (l *localLog) enqueue(ctx context.Context, r *request) error {
+	if err := l.db.raiseToFloor(); err != nil {
+		return err
+	}
+
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if l.mu.closed {

@@ -23,7 +23,7 @@ var (
 	defaultsTable = recordtable.JSON[int](defaultsKey)
 )
 
-// CreationLevel returns the feature level that every node supported when a store was created, or LevelFirst if
+// CreationLevel returns the feature level that every node supported when a store was created, or 0 if
 // that was not recorded. A default that would change the results of an existing store can depend on it.
 //
 // A standalone store has the record before its first write, and a cluster as soon as it has its map.
@@ -49,17 +49,6 @@ func CreationDefaults(store model.RecordStore) int {
 	return defaultsTable.Get(store, defaultsKey).Value
 }
 
-// NewestDefaults returns the CreationDefaults that a node supports if its feature level is limited to maxLevel.
-// A limit keeps the store compatible with an older version, which would write other labels after a rollback.
-//
-// Cluster only.
-func NewestDefaults(maxLevel int) int {
-	if maxLevel < LevelSharedRollups {
-		return 0
-	}
-	return DefaultsLabels
-}
-
 // CreationRecords returns the changes that record the CreationLevel and the CreationDefaults of a new store.
 //
 // Cluster only.
@@ -80,8 +69,7 @@ func (db *DB) recordCreation() error {
 		return nil
 	}
 
-	level := db.set.MaxLevel()
-	change := model.RecordChange{Changes: CreationRecords(level, NewestDefaults(level))}
+	change := model.RecordChange{Changes: CreationRecords(db.set.MaxLevel(), DefaultsLabels)}
 	_, err := db.meta.ChangeRecords(0, []model.RecordChange{change})
 	return err
 }

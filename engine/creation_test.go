@@ -17,15 +17,11 @@ func TestCreationLevel(t *testing.T) {
 	}
 	created := t.TempDir()
 	require.Equal(t, LevelNewest, levelAfterOpen(created, Options{RecordCreation: true}))
-	require.Equal(t, LevelNewest, levelAfterOpen(created, Options{RecordCreation: true, MaxLevel: new(LevelDrops)}), "after a restart")
-
-	held := t.TempDir()
-	require.Equal(t, LevelDrops, levelAfterOpen(held, Options{RecordCreation: true, MaxLevel: new(LevelDrops)}))
-	require.Equal(t, LevelDrops, levelAfterOpen(held, Options{RecordCreation: true}), "after the limit was removed")
+	require.Equal(t, LevelNewest, levelAfterOpen(created, Options{RecordCreation: true}), "after a restart")
 
 	existing := t.TempDir()
-	require.Equal(t, LevelFirst, levelAfterOpen(existing, Options{}))
-	require.Equal(t, LevelFirst, levelAfterOpen(existing, Options{RecordCreation: true}), "an existing store")
+	require.Equal(t, 0, levelAfterOpen(existing, Options{}))
+	require.Equal(t, 0, levelAfterOpen(existing, Options{RecordCreation: true}), "an existing store")
 }
 
 func TestCreationDefaults(t *testing.T) {
@@ -38,8 +34,4 @@ func TestCreationDefaults(t *testing.T) {
 		return CreationDefaults(db)
 	}
 	require.Equal(t, DefaultsLabels, defaultsAfterOpen(t.TempDir(), Options{RecordCreation: true}))
-
-	held := t.TempDir()
-	require.Zero(t, defaultsAfterOpen(held, Options{RecordCreation: true, MaxLevel: new(LevelDenseBlocks)}))
-	require.Zero(t, defaultsAfterOpen(held, Options{RecordCreation: true}), "after the limit was removed")
 }

@@ -51,19 +51,17 @@ type DB struct {
 	dir  string
 
 	// Storage.
-	claim       *datadir.Claim
-	disk        *diskspace.Monitor
-	log         *wal.Log
-	set         *shardset.Set
-	openedAt    []uint64 // see Tails.OpenedIndex
-	meta        *metastore.Store
-	symbols     shard.Symbols
-	indexCache  *block.Cache
-	bucket      *block.Bucket // nil without Objects.Store
-	encodings   blockEncodings
-	temporality temporalityLevel
-	release     datadir.Release // the zero value during a recovery
-	corrupt     chan Damage     // quarantined blocks, for a Committer that can repair them
+	claim      *datadir.Claim
+	disk       *diskspace.Monitor
+	log        *wal.Log
+	set        *shardset.Set
+	openedAt   []uint64 // see Tails.OpenedIndex
+	meta       *metastore.Store
+	symbols    shard.Symbols
+	indexCache *block.Cache
+	bucket     *block.Bucket   // nil without Objects.Store
+	release    datadir.Release // the zero value during a recovery
+	corrupt    chan Damage     // quarantined blocks, for a Committer that can repair them
 
 	// Writes and reads.
 	early           *early      // nil unless opened by Start
@@ -149,7 +147,6 @@ func newDB(dir string, o Options) *DB {
 	db.reserves = &limiter.Reserves{SeriesBytes: db.limiter.SeriesBytes.Load, UsedBytes: func() int64 { return db.limiter.Usage().Bytes }, Expiry: 2 * o.IdleAfter}
 	db.setMaxSeries(o.MaxSeries)
 	db.splitter = db.newSplitter()
-	db.initEncodings()
 	return db
 }
 
@@ -165,7 +162,6 @@ func open(dir string, o Options, early *early) (_ *DB, err error) {
 			err = errors.Join(db.withSpaceAdvice(err), db.closeFiles())
 		}
 	}()
-	db.encodings.standalone = db.opts.Replicate == nil && !db.opts.Passive
 	db.indexCache, db.orders.maxBytes = db.opts.newBlockCache(), int(db.opts.IndexCacheBytes/2)
 	if db.claim, err = datadir.Acquire(dir, db.opts.dirs(), false, "is another strandline running on it?"); err != nil {
 		return nil, err
@@ -200,7 +196,7 @@ func open(dir string, o Options, early *early) (_ *DB, err error) {
 	return db, nil
 }
 
-// openFiles opens what lies in the folder, and replays the log.
+// openFiles opens the files of the data directory, and replays the WAL.
 func (db *DB) openFiles() error {
 	if err := db.loadFiles(); err != nil {
 		return err
@@ -210,6 +206,13 @@ func (db *DB) openFiles() error {
 	}
 	if err := db.claim.Mark(); err != nil {
 		return err
+	}
+
+	// A tool may only read, so it raises the level when it first writes.
+	if !db.opts.Passive {
+		if err := db.raiseToFloor(); err != nil {
+			return err
+		}
 	}
 	return db.openStored()
 }
@@ -362,12 +365,9 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.ColdAfter = db.opts.ColdAfter
 	o.Reserve = max(0, db.opts.MinFreeBytes)
 	o.DisableRollups = db.opts.DisableRollups
-	o.ColumnarHistograms = func() bool { return db.useEncoding(&db.encodings.histograms) }
-	o.DenseBlocks = func() bool { return db.useEncoding(&db.encodings.dense) }
-	o.SharedRollups = func() bool { return db.useEncoding(&db.encodings.rollups) }
-	o.PlainStarts = !db.opts.ReadTemporality
+	o.BeforeWrite = db.raiseToFloor
 	o.Bucket = db.bucket
-	o.InitialLayout = func() (int, string) { return db.set.Base, db.set.PairLabel }
+	o.InitialLayout = func() (int, string) { return db.set.Base(), db.set.PairLabel }
 	o.Levels = func() (int, int, int) { return db.set.Level(), CreationLevel(db), CreationDefaults(db) }
 	o.FlushFiles = db.opts.flushFiles(db.set.Stored)
 	o.Headroom = db.disk.Headroom()
@@ -429,7 +429,7 @@ func (db *DB) loadShards(errs []error) error {
 			}
 		}
 	}
-	db.feeds = feed.NewGrowing(db.shards)
+	db.feeds = feed.New(db.shards)
 	db.loaded.Store(true)
 	return nil
 }

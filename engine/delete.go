@@ -116,9 +116,6 @@ func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) (err 
 		return err
 	}
 	defer end(&err)
-	if db.set.Level() < LevelDeletes {
-		return nil // nothing was ever deleted
-	}
 	if err := db.orderAll(ctx, shard.AppendPurgeOp(nil)); err != nil {
 		return err
 	}
@@ -179,9 +176,6 @@ func (db *DB) purgeShard(ctx context.Context, i int, deadline time.Time) (err er
 // orderAll puts an operation about deletes into the log of each shard.
 func (db *DB) orderAll(ctx context.Context, op []byte) error {
 	if err := db.claimSpace(int64(len(op) * len(db.shards()))); err != nil {
-		return err
-	}
-	if err := db.requireLevel(ctx, LevelDeletes); err != nil {
 		return err
 	}
 	return db.commitEverywhere(ctx, op)

@@ -102,7 +102,6 @@ func TestDeleteInBackup(t *testing.T) {
 // TestDeleteLimits: what would burden each read is refused, and the refusal says what to do.
 func TestDeleteLimits(t *testing.T) {
 	opts := memOptions(vfs.NewMem())
-	opts.MaxLevel = new(LevelDenseBlocks - 1) // The irregular timestamps would raise the level.
 	db, l, _ := filledWith(t, "data", opts)
 	many := make([][]*labels.Matcher, maxSelectors+1)
 	for i := range many {
@@ -116,10 +115,7 @@ func TestDeleteLimits(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	if db.set.Level() != LevelFirst {
-		t.Error("the folder was raised for deletes that were refused")
-	}
-	if err := db.Purge(t.Context(), nil); err != nil || db.set.Level() != LevelFirst {
+	if err := db.Purge(t.Context(), nil); err != nil {
 		t.Errorf("a purge of nothing: %v", err)
 	}
 	for i := range int64(MaxPendingDeletes) {

@@ -130,24 +130,3 @@ func (w *ruleWorld) hasSteadyCounter(when, s string, from int64, want []int64) {
 		w.t.Fatalf("%s: the %d samples of %s differ from the %d that were written", when, len(c.T), s, len(want))
 	}
 }
-
-// TestDownsamplingWaitsForItsLevel holds the level of the previous release, whose operation biases irregular series.
-func TestDownsamplingWaitsForItsLevel(t *testing.T) {
-	w := newRuleWorld(t, -1)
-	rule := downsampleRule("a", 0, oneDay)
-	w.opts.MaxLevel = new(LevelVerified - 1)
-	w.restart(rule)
-	w.scrapeHour(w.clock.Now().Add(-50 * oneDay))
-	w.flush()
-	w.after(time.Minute)
-	w.after(2 * time.Hour)
-	w.has(60, 60, 60)
-	w.opts.MaxLevel = nil
-	w.restart(rule)
-	w.after(time.Minute)
-	w.after(2 * time.Hour)
-	w.has(8, 60, 60)
-	if level := w.DB.set.Level(); level != LevelVerified {
-		t.Errorf("the feature level is %d, want %d", level, LevelVerified)
-	}
-}

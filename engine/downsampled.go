@@ -15,6 +15,13 @@ const downsampledKey = "retention/downsampled"
 
 var downsampledTable = recordtable.JSON[bool](downsampledKey)
 
+// The feature levels from which a node of an earlier release did these things.
+const (
+	levelDownsamples        = 3
+	levelImportsDownsampled = 7
+	levelRecordsDownsampled = 11
+)
+
 // DownsampledBefore returns the time in milliseconds before which data may be downsampled, or
 // math.MinInt64. A node whose replicas have no such data returns an upper bound.
 //
@@ -37,20 +44,30 @@ func (db *DB) localDownsampledBefore() int64 {
 	return t
 }
 
-// othersMayHaveDownsampled reports whether other nodes of the cluster may have downsampled data. Below LevelDenseBlocks,
-// some may run a release that does not record it, so the feature level is the only evidence.
+// othersMayHaveDownsampled reports whether other nodes of the cluster may have downsampled data. A 0.8.0 node below
+// levelRecordsDownsampled does not record it, so the cluster's level is then the only evidence. The level of this node is
+// none, because it is raised to LevelFloor regardless of the others.
 func (db *DB) othersMayHaveDownsampled() bool {
-	level := db.set.Level()
-	if level >= LevelDenseBlocks {
-		return downsampledTable.Get(db, downsampledKey).Value
+	if db.isDownsampledRecorded() {
+		return true
+	}
+	if db.caps.leveler == nil {
+		return false
+	}
+
+	level := db.caps.leveler.ConfirmedLevel()
+	if level >= levelRecordsDownsampled {
+		return false
 	}
 	hasBlocks := func(s *shard.Shard) bool { return len(s.Blocks()) > 0 }
-	return level >= LevelSummaries || level >= LevelRules && !slices.ContainsFunc(db.shards(), hasBlocks)
+	return level >= levelImportsDownsampled || level >= levelDownsamples && !slices.ContainsFunc(db.shards(), hasBlocks)
 }
+
+func (db *DB) isDownsampledRecorded() bool { return downsampledTable.Get(db, downsampledKey).Value }
 
 // recordDownsampled informs the other nodes of a cluster that there is downsampled data, unless they already know.
 func (db *DB) recordDownsampled(ctx context.Context) error {
-	if db.caps.local != nil || db.set.Level() < LevelDenseBlocks || db.othersMayHaveDownsampled() {
+	if db.caps.local != nil || db.isDownsampledRecorded() {
 		return nil
 	}
 	change, _ := downsampledTable.Put(downsampledKey, true) // A boolean cannot fail.

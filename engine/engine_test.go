@@ -264,7 +264,7 @@ func TestModel(t *testing.T) {
 			day := (24 * time.Hour).Milliseconds()
 			last := f.clock.Now().UnixMilli() // of the samples written
 			type shardCut struct {
-				cut     *Cut
+				cut     *FrozenHead
 				applied uint64
 			}
 			cuts := map[int]shardCut{}

@@ -33,8 +33,8 @@ func (r *Replicas) AdoptLayout(l model.Layout) error {
 	if r.db.set.Layout() == l {
 		return nil
 	}
-	r.db.set.Base = l.Base
-	if err := r.db.set.WriteFormat(r.db.set.Layout(), max(r.Level(), LevelSplits)); err != nil {
+	r.db.set.SetBase(l.Base)
+	if err := r.db.set.WriteFormat(r.db.set.Layout(), r.Level()); err != nil {
 		return err
 	}
 	return r.db.set.Grow(l.Shards)

@@ -4,33 +4,22 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Feature levels. Each new operation type, new meaning of an existing one, or new encoding gets
-// the next level. It is used only after requireLevel has succeeded, which ensures that older
-// binaries cannot open the data directory of any node that might read it.
+// Feature levels. Each new operation type, new meaning of an existing one, or new encoding gets the level after LevelNewest.
+// It is used only after requireLevel has succeeded, which ensures that older binaries cannot open the data directory of any
+// node that might read it. FORMAT.md lists the levels.
 const (
-	LevelFirst    = 0 // supported by every version
-	LevelLowerCut = 1 // the retention cutoff may be lowered
-	LevelDeletes  = 2 // samples may be deleted
-	LevelRules    = 3 // retention rules and downsampling
-
-	LevelHistograms = 4 // native histograms may be stored in columnar chunks
-	LevelObjects    = 5 // blocks may be moved to an object store
-	LevelSplits     = 6 // shards may be split
-	LevelSummaries  = 7 // writes may contain downsampled data, and downsampling keeps late samples
-	LevelDrops      = 8 // records may specify rules, and metrics and labels that every node must drop on ingestion
-	LevelVerified   = 9 // downsampling keeps the samples for which estimates would mislead
-
-	LevelWebhooksAndTemporality = 10 // stored rules may have webhooks, and start timestamps may record a temporality
-	LevelDenseBlocks            = 11 // blocks and rollup files may use version 2 of their format, with shared timestamps
-	LevelSharedRollups          = 12 // rollup files may use version 3 of their format, in which series share timestamps
-
-	LevelNewest = LevelSharedRollups // highest level that this binary supports; equals datadir.LevelNewest
+	// LevelFloor is the level that this binary uses unconditionally. It reads data of any lower level, and raises the level
+	// before it writes.
+	LevelFloor = datadir.LevelFloor
+	// LevelNewest is the highest level that this binary supports.
+	LevelNewest = datadir.LevelNewest
 )
 
-// Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
+// Leveler is an optional interface of a Committer. Without it, no operation above LevelFloor is
 // proposed.
 //
 // Cluster only.
@@ -39,6 +28,8 @@ type Leveler interface {
 	// Later calls are cheap. Until then, it returns one of the errors of Commit, naming the node
 	// that lacks support. It is safe for concurrent use.
 	RequireLevel(ctx context.Context, level int) error
+	// ConfirmedLevel returns the highest level to which every reader of this log is known to have raised its data directory.
+	ConfirmedLevel() int
 }
 
 // requireLevel must succeed before an operation of a feature level is proposed. It is for the requests and settings of a
@@ -50,45 +41,27 @@ func (db *DB) requireLevel(ctx context.Context, level int) error {
 	return db.caps.leveler.RequireLevel(ctx, level)
 }
 
-// enableLevel is requireLevel for exported methods.
-func (db *DB) enableLevel(ctx context.Context, level int) error {
-	return db.call(ctx, func(ctx context.Context) error { return db.requireLevel(ctx, level) })
+// raiseToFloor must succeed before a block, a rollup file or a WAL entry is written. Open calls it unless Options.Passive is set.
+func (db *DB) raiseToFloor() error { return db.set.RaiseLevel(LevelFloor) }
+
+// unlessBelowFloor returns a background task that does nothing while the data directory is below LevelFloor, so that a
+// tool that only reads leaves it readable for the release that wrote it.
+func (db *DB) unlessBelowFloor(task func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if db.set.Level() < LevelFloor {
+			return nil
+		}
+		return task(ctx)
+	}
 }
-
-// EnableDrops raises the feature level to LevelDrops, because an older binary would ignore drops. It fails
-// with model.ErrUnavailable while a node does not support that level.
-//
-// Server only.
-func (db *DB) EnableDrops(ctx context.Context) error { return db.enableLevel(ctx, LevelDrops) }
-
-// EnableStoredRules is EnableDrops for the rules in records, which an older binary would not evaluate.
-//
-// Server only.
-func (db *DB) EnableStoredRules(ctx context.Context) error { return db.enableLevel(ctx, LevelDrops) }
-
-// EnableRuleWebhooks is EnableDrops for the webhooks of stored rules, which an older binary would not notify.
-//
-// Server only.
-func (db *DB) EnableRuleWebhooks(ctx context.Context) error {
-	return db.enableLevel(ctx, LevelWebhooksAndTemporality)
-}
-
-// EnableStandby is EnableDrops for the role in a standby pair, which an older binary would ignore.
-//
-// Server only.
-func (db *DB) EnableStandby(ctx context.Context) error {
-	return db.enableLevel(ctx, LevelWebhooksAndTemporality)
-}
-
-// DropsEnabled reports whether the data directory has reached LevelDrops.
-//
-// Server only.
-func (db *DB) DropsEnabled() bool { return db.set.Level() >= LevelDrops }
 
 // RequireLevel implements Leveler. The only other reader is the next process that opens the directory.
 func (l *localLog) RequireLevel(_ context.Context, level int) error {
 	return l.db.set.RaiseLevel(level)
 }
+
+// ConfirmedLevel implements Leveler.
+func (l *localLog) ConfirmedLevel() int { return l.db.set.Level() }
 
 // MaxLevel returns the highest level to which the data directory can be raised.
 func (r *Replicas) MaxLevel() int { return r.db.set.MaxLevel() }
@@ -99,8 +72,3 @@ func (r *Replicas) Level() int { return r.db.set.Level() }
 // RaiseLevel durably raises the feature level, which never decreases. It fails with
 // model.ErrUnavailable if the level is above MaxLevel, and also if the disk is full or has failed.
 func (r *Replicas) RaiseLevel(level int) error { return r.db.set.RaiseLevel(level) }
-
-// requiring returns a function that calls requireLevel.
-func (db *DB) requiring(level int) func(context.Context) error {
-	return func(ctx context.Context) error { return db.requireLevel(ctx, level) }
-}

@@ -3,10 +3,9 @@ package engine
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
-	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 )
 
 // levelHoldDuration is how long after an upgrade only an explicit action raises the feature level.
@@ -47,7 +46,9 @@ func (db *DB) FeatureLevel(ctx context.Context) (level int, hold *LevelHold, err
 // Options.MaxLevel does not permit the level.
 //
 // Server only.
-func (db *DB) RaiseLevel(ctx context.Context, level int) error { return db.enableLevel(ctx, level) }
+func (db *DB) RaiseLevel(ctx context.Context, level int) error {
+	return db.call(ctx, func(ctx context.Context) error { return db.requireLevel(ctx, level) })
+}
 
 func (db *DB) levelHold(ctx context.Context) (*LevelHold, error) {
 	if db.caps.levelHolder != nil {
@@ -61,17 +62,19 @@ func (db *DB) localLevelHold() *LevelHold {
 	if !db.opts.RecordCreation {
 		return nil
 	}
-	return db.upgradeHold()
+	level := max(CreationLevel(db), db.set.Level(), LevelFloor)
+	return upgradeHold(db.release, level, db.opts.Clock.Now())
 }
 
-// upgradeHold returns the hold that follows an upgrade of this node, or nil if there is none.
-func (db *DB) upgradeHold() *LevelHold {
-	until := time.UnixMilli(db.release.UpgradedAt).Add(levelHoldDuration).UTC()
-	if db.release.UpgradedAt == 0 || !db.opts.Clock.Now().Before(until) {
+// upgradeHold returns the hold that follows an upgrade to a release, or nil if there is none. level needs no hold.
+func upgradeHold(release datadir.Release, level int, now time.Time) *LevelHold {
+	until := time.UnixMilli(release.UpgradedAt).Add(levelHoldDuration).UTC()
+	if release.UpgradedAt == 0 || !now.Before(until) {
 		return nil
 	}
-	level := max(db.release.PreviousMaxLevel, CreationLevel(db), db.set.Level())
-	if level >= LevelNewest {
+
+	level = max(level, release.PreviousMaxLevel)
+	if level >= release.MaxLevel {
 		return nil
 	}
 	return &LevelHold{Level: level, Until: until}
@@ -99,19 +102,6 @@ func (db *DB) requireLevelUnlessHeld(ctx context.Context, level int) error {
 	}
 	return db.requireLevel(ctx, level)
 }
-
-// requireDownsamplingLevel treats a new rule as an explicit action. A rule that a release below LevelVerified has applied is
-// not one.
-func (db *DB) requireDownsamplingLevel(ctx context.Context) error {
-	wasDownsampled := func(s *shard.Shard) bool { return len(s.DownsamplingRules()) > 0 }
-	if slices.ContainsFunc(db.shards(), wasDownsampled) {
-		return db.requireLevelUnlessHeld(ctx, LevelVerified)
-	}
-	return db.requireLevel(ctx, LevelVerified)
-}
-
-// allowsRollback reports whether an earlier release must be able to read what this node writes to the object store.
-func (db *DB) allowsRollback() bool { return db.opts.MaxLevel != nil || db.localLevelHold() != nil }
 
 func (db *DB) logLevelHold() {
 	if hold := db.localLevelHold(); hold != nil && !db.opts.Passive {

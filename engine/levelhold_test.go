@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -9,9 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
-	"github.com/strandline-db/strandline/shard"
-	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/temporality"
+	"github.com/strandline-db/strandline/engine/internal/shardset"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // upgrade opens the directory as a server, and as if a release that records nothing about itself had used it last.
@@ -23,108 +23,55 @@ func (f *fixture) upgrade() {
 	f.open()
 }
 
-// newUpgradedFixture returns a store without a creation level.
-func newUpgradedFixture(t *testing.T) *fixture {
-	f := newFixture(t, Options{ReadTemporality: true})
-	f.append(withTemporality(temporality.Unrecorded, 0, 10))
-	f.upgrade()
-	return f
-}
-
-func (f *fixture) requireLevelState(level int, hold *LevelHold) {
-	f.t.Helper()
-	gotLevel, gotHold, err := f.FeatureLevel(f.t.Context())
-	require.NoError(f.t, err)
-	require.Equal(f.t, level, gotLevel)
-	require.Equal(f.t, hold, gotHold)
-}
-
 func TestLevelIsHeldForAWeek(t *testing.T) {
-	f := newUpgradedFixture(t)
-	hold := &LevelHold{Level: LevelFirst, Until: start.Add(levelHoldDuration).UTC()}
-	f.append(withTemporality(temporality.Delta, 10, 20))
-	f.flush() // of histograms
-	require.NoError(t, f.upgradeEncodings(t.Context()))
-	require.ErrorContains(t, f.KeepLateSamples(t.Context()), "strandline feature-level raise")
-	f.requireLevelState(LevelFirst, hold)
-	require.True(t, f.allowsRollback())
-
-	f.close()
-	f.clock.Advance(levelHoldDuration - time.Second)
-	f.open()
-	f.append(withTemporality(temporality.Delta, 20, 30))
-	f.requireLevelState(LevelFirst, hold)
-
-	f.clock.Advance(time.Second)
-	require.NoError(t, f.retryTemporalityLevel(t.Context()))
-	f.requireLevelState(LevelWebhooksAndTemporality, nil)
-	require.False(t, f.allowsRollback())
-	f.append(withTemporality(temporality.Delta, 30, 40))
-	f.requireStarts(storedStart{temporality.Unrecorded, 0}, storedStart{temporality.Unrecorded, 10},
-		storedStart{temporality.Unrecorded, 20}, storedStart{temporality.Delta, 30})
+	upgraded := datadir.Release{MaxLevel: 14, UpgradedAt: start.UnixMilli(), PreviousMaxLevel: 12}
+	until := start.Add(levelHoldDuration).UTC()
+	require.Equal(t, &LevelHold{Level: 12, Until: until}, upgradeHold(upgraded, 0, until.Add(-time.Second)))
+	require.Equal(t, &LevelHold{Level: 13, Until: until}, upgradeHold(upgraded, 13, start), "after an explicit action")
+	require.Nil(t, upgradeHold(upgraded, 14, start), "at the newest level")
+	require.Nil(t, upgradeHold(upgraded, 12, until), "after a week")
+	require.Nil(t, upgradeHold(datadir.Release{MaxLevel: 14}, 12, start), "a new directory")
 }
 
-func TestExplicitActionsRaiseHeldLevel(t *testing.T) {
-	f := newUpgradedFixture(t)
-	require.NoError(t, f.EnableDrops(t.Context()))
-	f.append(withTemporality(temporality.Delta, 10, 20))
-	f.requireLevelState(LevelDrops, &LevelHold{Level: LevelDrops, Until: start.Add(levelHoldDuration).UTC()})
-	require.NoError(t, f.RaiseLevel(t.Context(), LevelNewest))
-	f.requireLevelState(LevelNewest, nil)
-}
+func TestFloorIsNotHeld(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.append(jittered("j", start))
+	storeLevel(t, vfs.OS{}, f.dir, 0)
+	f.upgrade()
 
-func TestOnlyEarlierDownsamplingIsHeld(t *testing.T) {
-	f := newUpgradedFixture(t)
-	require.NoError(t, f.requireDownsamplingLevel(t.Context()), "a new rule")
-
-	f = newUpgradedFixture(t)
-	require.NoError(t, f.RaiseLevel(t.Context(), LevelRules))
-	unverified := shard.AppendDownsampleOp(nil, shard.Cutoffs{{T: 48 * time.Hour.Milliseconds()}}, "")
-	require.NoError(t, f.commitOps(t.Context(), []Op{{Bytes: unverified}}))
-	require.ErrorContains(t, f.requireDownsamplingLevel(t.Context()), "is postponed")
-}
-
-func TestHistoryDoesNotEndHold(t *testing.T) {
-	f := newUpgradedFixture(t)
-	history := model.WithHistory(t.Context())
-	_, err := f.Append(history, withTemporality(temporality.Delta, 10, 20))
+	level, hold, err := f.FeatureLevel(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, f.retryTemporalityLevel(t.Context()))
-	f.requireLevelState(LevelFirst, &LevelHold{Level: LevelFirst, Until: start.Add(levelHoldDuration).UTC()})
-
-	require.NoError(t, f.RaiseLevel(t.Context(), LevelNewest))
-	_, err = f.Append(history, withTemporality(temporality.Delta, 20, 30))
-	require.NoError(t, err)
-	f.requireStarts(storedStart{temporality.Unrecorded, 0}, storedStart{temporality.Unrecorded, 10}, storedStart{temporality.Delta, 20})
+	require.Equal(t, LevelFloor, level)
+	require.Nil(t, hold)
 }
 
-func TestLevelIsNotHeld(t *testing.T) {
-	stores := map[string]func(*testing.T) *fixture{
-		"new": func(t *testing.T) *fixture {
-			f := newFixture(t, Options{RecordCreation: true, MaxLevel: new(LevelDrops)})
-			f.close()
-			f.opts.MaxLevel = nil
-			f.open()
-			return f
-		},
-		"created by a release with the same level": func(t *testing.T) *fixture {
-			f := newFixture(t, Options{RecordCreation: true})
-			f.upgrade()
-			return f
-		},
-		"embedded": func(t *testing.T) *fixture {
-			f := newUpgradedFixture(t)
-			f.close()
-			f.opts.RecordCreation = false
-			f.open()
-			return f
-		},
-	}
-	for name, open := range stores {
-		t.Run(name, func(t *testing.T) {
-			f := open(t)
-			f.append(withTemporality(temporality.Delta, 10, 20))
-			f.requireLevelState(LevelWebhooksAndTemporality, nil)
-		})
-	}
+// heldCluster is a Committer whose nodes support every level.
+type heldCluster struct {
+	Committer
+	hold  *LevelHold
+	level int
+}
+
+func (c *heldCluster) LevelHold(context.Context) (*LevelHold, error) { return c.hold, nil }
+
+func (c *heldCluster) ConfirmedLevel() int { return c.level }
+
+func (c *heldCluster) RequireLevel(_ context.Context, level int) error {
+	c.level = level
+	return nil
+}
+
+func TestOnlyExplicitActionsRaiseHeldLevel(t *testing.T) {
+	cluster := &heldCluster{hold: &LevelHold{Level: LevelNewest, Until: start}}
+	db := &DB{set: shardset.New(shardset.Options{})}
+	db.setCommitter(cluster)
+	require.ErrorContains(t, db.requireLevelUnlessHeld(t.Context(), LevelNewest+1), "strandline feature-level raise")
+	require.Zero(t, cluster.level)
+
+	require.NoError(t, db.requireLevel(t.Context(), LevelNewest+1))
+	require.Equal(t, LevelNewest+1, cluster.level)
+
+	cluster.hold = nil
+	require.NoError(t, db.requireLevelUnlessHeld(t.Context(), LevelNewest+2))
+	require.Equal(t, LevelNewest+2, cluster.level)
 }

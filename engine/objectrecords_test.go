@@ -105,24 +105,6 @@ func TestSmallChangesUploadLittle(t *testing.T) {
 	})
 }
 
-func TestHeldLevelUploadsNoIncrements(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		u := newUploaderWithDashboards(t)
-		require.True(t, u.fireAlert(1)[0].IsIncrement())
-		u.must(u.Close())
-		u.adjust = func(o *Options) { o.MaxLevel = new(int(LevelNewest)) }
-		u.open()
-		u.wait(2 * replicator.ShipInterval)
-		metas := u.keys(u.ObjectStatus().Store, bucket.KindMeta)
-		released := header.Format{Magic: "SLOB", Newest: 2}
-		for _, key := range append(u.fireAlert(3), metas[len(metas)-1]) {
-			_, err := released.Decode(key.String(), u.get(key))
-			require.NoError(t, err)
-		}
-		u.checkLatestRestore()
-	})
-}
-
 // One large change must not be repeated in every later upload.
 func TestIncrementsAreConsolidated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -248,21 +248,20 @@ func (c *collector) collectObjectStatus(ch chan<- prometheus.Metric) {
 func (db *DB) prepareObjects() {
 	o := &db.opts
 	env := &tier.Env{
-		Jobs:         o.Jobs,
-		Bucket:       db.bucket,
-		Name:         o.Objects.Name,
-		TierAfter:    o.Objects.TierAfter,
-		Passive:      o.Passive,
-		Clock:        o.Clock,
-		Ages:         db.ages,
-		Logger:       o.Logger,
-		Shards:       db.set,
-		Flush:        db.flushShard,
-		Failed:       db.failed,
-		Leads:        db.leads,
-		Commit:       db.commitUrgently,
-		RequireLevel: db.requiring(LevelObjects),
-		Confirmer:    func() tier.Confirmer { return db.caps.tier },
+		Jobs:      o.Jobs,
+		Bucket:    db.bucket,
+		Name:      o.Objects.Name,
+		TierAfter: o.Objects.TierAfter,
+		Passive:   o.Passive,
+		Clock:     o.Clock,
+		Ages:      db.ages,
+		Logger:    o.Logger,
+		Shards:    db.set,
+		Flush:     db.flushShard,
+		Failed:    db.failed,
+		Leads:     db.leads,
+		Commit:    db.commitUrgently,
+		Confirmer: func() tier.Confirmer { return db.caps.tier },
 	}
 	if o.Objects.Store != nil && db.meta != nil { // Check opens the WAL without the metadata.
 		db.replicator = replicator.New(db.replicatorEnv(), o.Passive)
@@ -284,7 +283,6 @@ func (db *DB) replicatorEnv() *replicator.Env {
 		BackupKeep:     o.Objects.BackupKeep,
 		MemoryBytes:    o.Objects.BackupMemoryBytes,
 		Replicated:     o.Replicate != nil,
-		HoldsLevel:     db.allowsRollback,
 		FS:             o.FS,
 		Dir:            db.dir,
 		Clock:          o.Clock,

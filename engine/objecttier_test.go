@@ -137,9 +137,6 @@ func TestTierAndBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTierServer(t)
 		s.awaitTiered()
-		if s.set.Level() != LevelSharedRollups { // for the rollups; see also TestRestoreTierKeepsLevels
-			t.Errorf("the feature level is %d", s.set.Level())
-		}
 
 		s.more = func(o *Options) { o.ScrubRate = 1 << 20 }
 		requests, gets := s.store.Requests(), s.store.Requests(objstoretest.Get)

@@ -49,12 +49,11 @@ type Options struct {
 	// more samples requires the same values on every node. See DB.SetRetention and DB.RetentionWarnings.
 	Retention time.Duration
 	// RetentionRules override Retention for matching series; the first matching rule applies. An empty
-	// slice that is not nil removes the recorded rules. Their first use makes the data directory unreadable
-	// for versions without them.
+	// slice that is not nil removes the recorded rules.
 	RetentionRules []model.RetentionRule
 	// Passive is for tools that open a server's directory without its settings. The engine then leaves
-	// the retention cutoff and the retention rules as they are, and starts no
-	// deduplication.
+	// the retention cutoff and the retention rules as they are, and starts no deduplication. It raises the feature level
+	// of an older directory only if the tool writes.
 	Passive bool
 	// RetentionBytes bounds the blocks, including those in the object-store tier: samples more than a
 	// day ahead of the clock go first, then the oldest. Negative: no bound.
@@ -71,6 +70,7 @@ type Options struct {
 	// MaxLevel, if set, is the maximum to which the feature level may be raised, so that an older
 	// version can still open the data directory. Features that require a higher level fail or wait.
 	// In a cluster, it applies to all nodes. It does not lower a level that has already been reached.
+	// It must be at least LevelFloor.
 	MaxLevel *int
 	// WarmDir and ColdDir place these tiers in other directories, which no other store may use.
 	// Default: inside the data directory.
@@ -141,10 +141,6 @@ type Options struct {
 	// RecordCreation records the CreationLevel of a new standalone store. The server sets it, because a store
 	// that another program has filled must not get the server's new defaults. It also enables the LevelHold after an upgrade.
 	RecordCreation bool
-	// ReadTemporality makes reads, feeds and tails return the stored temporality of samples in their start timestamps;
-	// see package temporality. By default, they return plain times, so queries must infer which samples are deltas.
-	// All nodes of a cluster must have the same value. The server sets it.
-	ReadTemporality bool
 	// OnFailure is called once, from one of the engine's goroutines, if a WAL write or a file
 	// update fails. From then on, the engine returns model.ErrFailed, and the process should be
 	// restarted.
@@ -237,8 +233,9 @@ func (o *Options) Validate() error {
 	if o.IdleAfter < 0 || o.IndexCacheBytes < 0 || o.PieceSeries < 0 {
 		errs = append(errs, errors.New("series-idle-after, index-cache-bytes and PieceSeries must not be negative"))
 	}
-	if o.MaxLevel != nil && *o.MaxLevel < LevelFirst {
-		errs = append(errs, fmt.Errorf("max-feature-level must not be negative, got %d", *o.MaxLevel))
+	if o.MaxLevel != nil && *o.MaxLevel < LevelFloor {
+		errs = append(errs, fmt.Errorf("max-feature-level is %d, but this version requires at least %d; remove the setting, or keep running 0.8.0 while you may need to roll back to an earlier version",
+			*o.MaxLevel, LevelFloor))
 	}
 	if o.MaxOpenFiles < 0 {
 		errs = append(errs, fmt.Errorf("MaxOpenFiles must not be negative, got %d", o.MaxOpenFiles))

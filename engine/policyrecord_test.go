@@ -98,7 +98,6 @@ func TestStoreWithoutRecord(t *testing.T) {
 			w.confirm()
 			w.has(c.want...)
 			require.Equal(t, name == "default", w.warnings() == "", w.warnings())
-			require.Equal(t, name != "rule", w.DB.set.Level() == LevelFirst)
 		})
 	}
 }
@@ -345,7 +344,6 @@ func TestLongerRetentionAcceptsOlderWrites(t *testing.T) {
 			w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 40 * oneDay}))
 			w.must(w.ConfirmRetention(t.Context())) // without a compaction
 			require.False(t, w.write("a", 50*oneDay))
-			require.EqualValues(t, LevelFirst, w.DB.set.Level())
 			if restart {
 				w.restartWith(next)
 			} else {
@@ -378,7 +376,6 @@ func TestCutoffStaysWithoutLongerRetention(t *testing.T) {
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 200 * oneDay, Bytes: w.retention.RetainedBytes()}))
 	w.after(time.Minute)
 	require.False(t, w.write("a", 101*oneDay), "at the size limit")
-	require.EqualValues(t, LevelFirst, w.DB.set.Level())
 }
 
 func TestDownsamplingOfNoSeriesIsNotLogged(t *testing.T) {

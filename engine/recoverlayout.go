@@ -118,14 +118,17 @@ func (r *recovery) loadFormat() error {
 		problem = r.contradiction(split)
 	}
 	if problem == nil {
-		return nil
+		return r.db.raiseToFloor() // The recovery may write blocks.
 	}
 	if count == 0 {
 		return fmt.Errorf("%w; the shard directories are also missing", problem)
 	}
-	set.Stored, set.Base = count, count
+	set.AssumeNewestLevel() // FORMAT is replaced last, by replaceDamaged.
+	set.Stored = count
+	set.SetBase(count)
 	if m := commonOrigin(split); m != nil {
-		set.Base, set.PairLabel = m.Partition.Base, m.Partition.PairLabel
+		set.SetBase(m.Partition.Base)
+		set.PairLabel = m.Partition.PairLabel
 		for _, other := range split {
 			if sameOrigin(m.Partition, other.Partition) {
 				set.Stored = max(set.Stored, other.Partition.Shards)

@@ -128,10 +128,10 @@ var ErrSuperseded = shard.ErrSuperseded
 //
 // Cluster only.
 type (
-	Cut       = shard.FrozenHead
-	Mark      = shard.Mark
-	Manifest  = shard.Manifest
-	TermStart = shard.TermStart
+	FrozenHead = shard.FrozenHead
+	Mark       = shard.Mark
+	Manifest   = shard.Manifest
+	TermStart  = shard.TermStart
 )
 
 // Apply applies one committed log entry. It must be called from one goroutine, once per entry, in
@@ -150,13 +150,15 @@ func (r *Replica) Translate(op []byte) []byte { return r.s.Translate(op) }
 
 // Freeze quickly takes a checkpoint of the head at the last applied entry. The caller must then
 // call Persist or Unfreeze.
-func (r *Replica) Freeze() *Cut { return r.s.Freeze() }
+func (r *Replica) Freeze() *FrozenHead { return r.s.Freeze() }
 
 // Unfreeze returns the data of a checkpoint to the head.
-func (r *Replica) Unfreeze(c *Cut) { r.s.Unfreeze(c) }
+func (r *Replica) Unfreeze(c *FrozenHead) { r.s.Unfreeze(c) }
 
 // Persist writes a checkpoint to blocks, and a manifest that records m.
-func (r *Replica) Persist(ctx context.Context, c *Cut, m Mark) error { return r.s.Persist(ctx, c, m) }
+func (r *Replica) Persist(ctx context.Context, c *FrozenHead, m Mark) error {
+	return r.s.Persist(ctx, c, m)
+}
 
 // Sound reports whether the replica has no block that is known to be corrupt.
 func (r *Replica) Sound() bool { return r.s.Sound() }
@@ -209,11 +211,6 @@ func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.
 	return r.db.log.Reset(r.id, m.Applied)
 }
 
-// ErrBehind is returned by Repair if one of the two replicas must catch up first.
-//
-// Cluster only.
-var ErrBehind = shard.ErrBehind
-
 // Repair replaces a corrupt block with blocks from another replica's offer.
 func (r *Replica) Repair(ctx context.Context, block string, data []byte, fetch shard.Fetch) error {
 	return r.db.opts.Jobs.Run(ctx, budget.JobRepair, int(r.id), func(ctx context.Context) error {
@@ -230,13 +227,8 @@ func (r *Replica) Hash(ctx context.Context) (index, sum uint64, err error) {
 	return index, sum, err
 }
 
-// BeginHash quickly takes a snapshot of the replica. The caller must call finish once to hash it.
-func (r *Replica) BeginHash() (finish func(context.Context) (index, sum uint64, err error)) {
-	return r.s.BeginHash()
-}
-
-// BeginHashOf is like BeginHash, for the samples in a time range (milliseconds, inclusive). If the
-// call of finish will be delayed, call take soon.
+// BeginHashOf quickly takes a snapshot of the samples in a time range (milliseconds, inclusive). The caller must call
+// finish once to hash it. If that will be delayed, call take soon.
 func (r *Replica) BeginHashOf(minT, maxT int64) (take func(context.Context) error, finish func(context.Context) (index, sum uint64, err error)) {
 	return r.s.BeginHashOf(minT, maxT)
 }

@@ -29,7 +29,6 @@ type RetentionSettings = retention.Settings
 //   - Share (float64) is the fraction of the node's samples that this policy removes.
 //   - Overdue (bool) reports that the node withholds the deletion of overdue samples.
 //   - New (bool) reports that the node started empty, and knows of no member that did not.
-//   - Unmatched ([]int) is deprecated, and only older versions set it. See RetentionEffect.Matched.
 //   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
 //   - Bytes (int64) is the size of the blocks that counted against the size limit at the node's last maintenance run.
 //   - DiskLimit (int64) is the size limit that follows from Options.RetentionDiskPercent, or 0.
@@ -243,38 +242,26 @@ func (db *DB) ConfirmReduction(ctx context.Context, id string) (_ *RetentionRedu
 	return reduction, err
 }
 
-// KeepLateSamples raises the feature level to LevelSummaries. Below it, a downsampling removes the
-// warning about late samples that have replaced all estimates of a half hour. It fails during a LevelHold,
-// which also postpones downsampling.
-//
-// Server only.
-func (db *DB) KeepLateSamples(ctx context.Context) error {
-	return db.call(ctx, func(ctx context.Context) error { return db.requireLevelUnlessHeld(ctx, LevelSummaries) })
-}
-
 // initRetention publishes the settings. It must run before any write reaches the WAL.
 func (db *DB) initRetention() {
 	s := RetentionSettings{Retention: db.opts.Retention, Rules: slices.Clone(db.opts.RetentionRules), Bytes: db.opts.RetentionBytes}
 	env := &retention.Env{
-		Clock:                    db.opts.Clock,
-		Ages:                     db.ages,
-		Logger:                   db.opts.Logger,
-		Jobs:                     db.opts.Jobs,
-		Shards:                   db.set,
-		Records:                  db.meta,
-		Attended:                 db.opts.LongRunning || db.opts.Replicate != nil,
-		Holds:                    db.caps.holds,
-		LocalReader:              func(i int) model.Reader { return &part{db: db, shards: db.shards()[i : i+1]} },
-		ChangeUrgently:           db.changeRecordsUrgently,
-		ReadOnly:                 db.disk.ReadOnly,
-		Failed:                   db.failed,
-		BackupKeepUnknown:        db.backupKeepUnknown,
-		Leads:                    db.leads,
-		Time:                     db.clusterTime,
-		Peers:                    func() retention.Peers { return db.caps.peers },
-		RequireLowerCutLevel:     db.requiring(LevelLowerCut),
-		RequireRulesLevel:        db.requiring(LevelRules),
-		RequireDownsamplingLevel: db.requireDownsamplingLevel,
+		Clock:             db.opts.Clock,
+		Ages:              db.ages,
+		Logger:            db.opts.Logger,
+		Jobs:              db.opts.Jobs,
+		Shards:            db.set,
+		Records:           db.meta,
+		Attended:          db.opts.LongRunning || db.opts.Replicate != nil,
+		Holds:             db.caps.holds,
+		LocalReader:       func(i int) model.Reader { return &part{db: db, shards: db.shards()[i : i+1]} },
+		ChangeUrgently:    db.changeRecordsUrgently,
+		ReadOnly:          db.disk.ReadOnly,
+		Failed:            db.failed,
+		BackupKeepUnknown: db.backupKeepUnknown,
+		Leads:             db.leads,
+		Time:              db.clusterTime,
+		Peers:             func() retention.Peers { return db.caps.peers },
 	}
 	db.retention = retention.New(env, s, db.hasNoWrites())
 	db.retention.SetDiskLimit(db.opts.diskLimit(db.dir))

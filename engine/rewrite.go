@@ -21,12 +21,7 @@ func EvictedNumbers(op []byte) []uint32 { return shard.EvictedNumbers(op) }
 // CompleteStarts sets the unknown start timestamps of deltas in another node's write operation; see package shard.
 //
 // Cluster only.
-func (r *Replica) CompleteStarts(op []byte) []byte {
-	if !r.db.recordsTemporality() {
-		return op
-	}
-	return r.s.CompleteStarts(op)
-}
+func (r *Replica) CompleteStarts(op []byte) []byte { return r.s.CompleteStarts(op) }
 
 // ScannedWrite is a write operation that can be merged with others; see package shard.
 //

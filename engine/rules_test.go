@@ -193,8 +193,8 @@ func TestEarlierConfirmationDoesNotCount(t *testing.T) {
 func TestRulesLimitWrites(t *testing.T) {
 	w := newRuleWorld(t, 20*oneDay)
 	w.after(time.Minute)
-	if w.write("a", 21*oneDay) || w.DB.set.Level() != LevelFirst {
-		t.Fatal("a write before the retention was accepted, or the level was raised without a rule")
+	if w.write("a", 21*oneDay) {
+		t.Fatal("a write before the retention was accepted")
 	}
 	w.set(keepRule("a", 100*oneDay), keepRule("b", oneDay), model.RetentionRule{DownsampleAfter: oneDay})
 	for _, c := range []struct {
@@ -206,9 +206,6 @@ func TestRulesLimitWrites(t *testing.T) {
 		}
 	}
 	w.has(1, 1, 1)
-	if w.DB.set.Level() != LevelVerified { // the last rule downsamples
-		t.Errorf("level %d", w.DB.set.Level())
-	}
 }
 
 // TestRulesAndClockJumps checks that a wrong clock neither expires samples nor blocks writes.
@@ -327,9 +324,6 @@ func TestPreviewRetention(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	w.has(30, 30, 30)
-	if w.DB.set.Level() != LevelFirst {
-		t.Error("a dry run raised the feature level")
-	}
 }
 
 // TestRulesInFeed checks that a feed reports the regular advance of the rules, without a reset.

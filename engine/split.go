@@ -63,9 +63,6 @@ func (db *DB) Split(ctx context.Context, target int) (err error) {
 	if db.caps.splitter == nil {
 		return fmt.Errorf("%w: the Committer does not implement Splitter", model.ErrUnavailable)
 	}
-	if err := db.requireLevel(ctx, LevelSplits); err != nil {
-		return err
-	}
 	put, err := splitter.Plan{From: db.SplitStatus().From, Target: target}.Put()
 	if err != nil {
 		return err
@@ -123,7 +120,7 @@ func (db *DB) applySplit(ctx context.Context, s *shard.Shard, payload []byte, at
 	if p, err = shard.ParseSplit(payload); err != nil {
 		return nil, false, err
 	}
-	if p.Base != db.set.Base || p.PairLabel != db.set.PairLabel {
+	if p.Base != db.set.Base() || p.PairLabel != db.set.PairLabel {
 		return nil, false, fmt.Errorf("%w: the split is for a data directory created with %d shards and the replica label %q", shard.ErrBadPayload, p.Base, p.PairLabel)
 	}
 	start := db.opts.Clock.Now()

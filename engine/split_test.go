@@ -267,12 +267,7 @@ func TestRecoverAfterSplit(t *testing.T) {
 }
 
 func TestSplitRequests(t *testing.T) {
-	held := LevelSplits - 1
-	f := newFixture(t, Options{Shards: 2, MaxLevel: &held, MaxSeries: 40})
-	require.ErrorContains(t, f.Split(t.Context(), 4), "max-feature-level")
-	f.close()
-	f.opts.MaxLevel = nil
-	f.open()
+	f := newFixture(t, Options{Shards: 2, MaxSeries: 40})
 	require.ErrorIs(t, f.Split(t.Context(), 1), ErrBadSplit)
 	require.ErrorIs(t, f.Split(t.Context(), maxShards+1), ErrBadSplit)
 

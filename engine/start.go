@@ -118,8 +118,8 @@ func (e *early) append(ctx context.Context, b *model.Batch) (res model.AppendRes
 	if b == nil || model.IsHistory(ctx) || db.writable() != nil || slices.ContainsFunc(b.Exemplars, model.Exemplar.IsSummary) || !db.meta.Has(b.Metadata) {
 		return res, errNotEarly
 	}
-	if b, err = db.prepareTemporalityEarly(b); err != nil {
-		return res, err
+	if len(db.undeclaredDeltas(b)) > 0 { // The metadata cannot be changed yet.
+		return res, errNotEarly
 	}
 	a, lim := newAppender(db.set), db.limits()
 	lim.MinT = max(lim.MinT, e.cut)

@@ -3,91 +3,29 @@ package engine
 import (
 	"context"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
-// temporalityLevel tracks the attempts to raise the feature level for samples with a temporality. The first write that has
-// one waits for an attempt. If that fails, a background task repeats it, so that no later write waits. An import does not
-// end a LevelHold, because any client can mark its writes as one, and a server that forwards a backlog does so.
-type temporalityLevel struct {
-	firstWrite sync.Once
-	failure    atomic.Pointer[string] // the reason why the last attempt failed, if it did
-	warned     atomic.Bool            // see warnOfPlainReplicas
-}
+// declareDeltas stores the result of undeclaredDeltas.
+func (db *DB) declareDeltas(ctx context.Context, b *model.Batch) error {
+	missing := db.undeclaredDeltas(b)
+	if len(missing) == 0 {
+		return nil
+	}
 
-// prepareTemporality returns the batch to store in place of b, which it does not modify.
-func (db *DB) prepareTemporality(ctx context.Context, b *model.Batch) (*model.Batch, error) {
-	hasRecorded, hasDeltas := temporality.Scan(b)
-	if !hasRecorded {
-		return b, nil
-	}
-	if hasDeltas {
-		if _, err := db.describe(ctx, db.undeclaredDeltas(b)); err != nil {
-			return nil, err
-		}
-	}
-	if !db.recordsTemporality() {
-		db.temporality.firstWrite.Do(func() { db.raiseTemporalityLevel(ctx) })
-	}
-	if !db.recordsTemporality() {
-		return temporality.Without(b), nil
-	}
-	return b, nil
-}
-
-// prepareTemporalityEarly is prepareTemporality while the DB is opening, when it cannot change the metadata or the level.
-func (db *DB) prepareTemporalityEarly(b *model.Batch) (*model.Batch, error) {
-	hasRecorded, hasDeltas := temporality.Scan(b)
-	if hasDeltas && len(db.undeclaredDeltas(b)) > 0 {
-		return nil, errNotEarly
-	}
-	if hasRecorded && !db.recordsTemporality() {
-		return temporality.Without(b), nil
-	}
-	return b, nil
-}
-
-// recordsTemporality reports whether samples are stored with their temporality. A node of a cluster raises its own level
-// only after all nodes have confirmed that they support it.
-func (db *DB) recordsTemporality() bool { return db.set.Level() >= LevelWebhooksAndTemporality }
-
-// warnOfPlainReplicas logs once if this node hides the temporality from a cluster that has deltas.
-func (db *DB) warnOfPlainReplicas() {
-	hides := db.opts.Replicate != nil && !db.opts.ReadTemporality && db.recordsTemporality()
-	if hides && db.meta.DeclaresAnyDeltas() && !db.temporality.warned.Swap(true) {
-		db.opts.Logger.Warn("this node ignores the temporality that the cluster stores, so its results for deltas can differ from those of other nodes; set engine.Options.ReadTemporality")
-	}
-}
-
-// retryTemporalityLevel is the background task of temporalityLevel.
-func (db *DB) retryTemporalityLevel(ctx context.Context) error {
-	db.warnOfPlainReplicas()
-	if db.temporality.failure.Load() != nil && !db.recordsTemporality() {
-		db.raiseTemporalityLevel(ctx)
-	}
-	return nil
-}
-
-func (db *DB) raiseTemporalityLevel(ctx context.Context) {
-	err := db.requireLevelUnlessHeld(ctx, LevelWebhooksAndTemporality)
-	if err == nil {
-		return
-	}
-	reason := err.Error()
-	previous := db.temporality.failure.Swap(&reason)
-	if ctx.Err() == nil && (previous == nil || *previous != reason) {
-		db.opts.Logger.Info("samples are stored without their temporality until the feature level can be raised",
-			"level", LevelWebhooksAndTemporality, "reason", reason)
-	}
+	_, err := db.describe(ctx, missing)
+	return err
 }
 
 // undeclaredDeltas returns the metadata that the metrics with deltas in a batch lack. Without it, a query could
 // miss the deltas among chunks that it does not decode.
 func (db *DB) undeclaredDeltas(b *model.Batch) (missing []model.Metadata) {
+	if _, hasDeltas := temporality.Scan(b); !hasDeltas {
+		return nil
+	}
+
 	var previous []byte
 	checked := map[string]bool{}
 	for i := range b.Series {

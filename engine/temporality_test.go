@@ -52,23 +52,18 @@ func (f *fixture) requireStarts(want ...storedStart) {
 	}
 }
 
-func TestTemporalityRequiresItsLevel(t *testing.T) {
-	f := newFixture(t, Options{ReadTemporality: true, MaxLevel: new(LevelWebhooksAndTemporality - 1)})
+func TestTemporalityIsStored(t *testing.T) {
+	f := newFixture(t, Options{})
 	b := withTemporality(temporality.Delta, 0, 10)
 	f.append(b)
 	require.Equal(t, withTemporality(temporality.Delta, 0, 10), b, "the batch after Append")
 	require.True(t, f.meta.DeclaresDeltas("f") && f.meta.DeclaresDeltas("h"), "metadata of deltas that arrive without any")
-	f.close()
-	f.opts.MaxLevel = nil
-	f.open()
-	f.append(withTemporality(temporality.Unrecorded, 10, 20))
-	require.Less(t, f.set.Level(), LevelWebhooksAndTemporality)
 
+	f.append(withTemporality(temporality.Unrecorded, 10, 20))
 	f.append(withTemporality(temporality.Cumulative, 20, 30))
-	require.Equal(t, LevelWebhooksAndTemporality, f.set.Level())
 	f.append(withTemporality(temporality.Delta, 30, 40))
 	f.append(withTemporality(temporality.Unspecified, 40, 50))
-	want := []storedStart{{temporality.Unrecorded, 0}, {temporality.Unrecorded, 10}, {temporality.Cumulative, 20}, {temporality.Delta, 30}, {temporality.Unspecified, 40}}
+	want := []storedStart{{temporality.Delta, 0}, {temporality.Unrecorded, 10}, {temporality.Cumulative, 20}, {temporality.Delta, 30}, {temporality.Unspecified, 40}}
 	f.requireStarts(want...)
 	f.flush()
 	f.close()
@@ -77,7 +72,7 @@ func TestTemporalityRequiresItsLevel(t *testing.T) {
 }
 
 func TestDeltaWithoutStartFollowsPreviousSample(t *testing.T) {
-	f := newFixture(t, Options{ReadTemporality: true})
+	f := newFixture(t, Options{})
 	for _, at := range []int64{-400_000, -340_000, -340_000, -210_000, -210_000, -70_000, -70_000} { // with retries
 		f.append(withTemporality(temporality.Delta, at, at))
 	}
@@ -85,20 +80,8 @@ func TestDeltaWithoutStartFollowsPreviousSample(t *testing.T) {
 		storedStart{temporality.Delta, -340_000}, storedStart{temporality.Delta, -70_001})
 }
 
-func TestSelectReturnsPlainStarts(t *testing.T) {
-	f := newFixture(t, Options{})
-	f.append(withTemporality(temporality.Delta, 0, 10))
-	sel, err := f.DB.Select(t.Context(), &model.SelectRequest{MaxT: math.MaxInt64 / 2})
-	require.NoError(t, err)
-	defer sel.Close()
-	var floats, histograms model.Columns
-	require.NoError(t, sel.Series[0].Read(&floats))
-	require.NoError(t, sel.Series[1].Read(&histograms))
-	require.Equal(t, []int64{start.UnixMilli()}, floats.ST)
-	require.Equal(t, start.UnixMilli(), histograms.Hist[0].ST)
-}
-
-func TestReadsReturnPlainStartsByDefault(t *testing.T) {
+func TestReadsReturnTemporality(t *testing.T) {
+	want := withTemporality(temporality.Delta, 0, 10).ST[0]
 	f := newFixture(t, Options{})
 	feed, err := f.DB.Subscribe(t.Context(), &model.FeedRequest{})
 	require.NoError(t, err)
@@ -108,17 +91,16 @@ func TestReadsReturnPlainStartsByDefault(t *testing.T) {
 	require.NoError(t, feed.Poll(&batch))
 	require.Len(t, batch.Samples, 2)
 	for _, s := range batch.Samples {
-		require.Equal(t, start.UnixMilli(), s.ST)
+		require.Equal(t, want, s.ST)
 		require.True(t, s.Hist == nil || s.Hist.ST == s.ST, "the start timestamp of the histogram")
 	}
 
 	for range 2 { // from the head, and from blocks
-		f.requireStarts(storedStart{temporality.Unrecorded, 0})
-		require.Equal(t, []int64{start.UnixMilli(), start.UnixMilli()}, windowStarts(t, f.DB))
+		f.requireStarts(storedStart{temporality.Delta, 0})
+		require.Equal(t, []int64{want, want}, windowStarts(t, f.DB))
 		f.flush()
 	}
 	f.close()
-	f.opts.ReadTemporality = true
 	f.open()
 	f.requireStarts(storedStart{temporality.Delta, 0})
 }
@@ -139,21 +121,4 @@ func windowStarts(t *testing.T, db *DB) (starts []int64) {
 		}
 	}
 	return starts
-}
-
-func TestFeedHasPlainStartsAfterAnotherWasClosed(t *testing.T) {
-	f := newFixture(t, Options{})
-	first, err := f.DB.Subscribe(t.Context(), &model.FeedRequest{})
-	require.NoError(t, err)
-	first.Close()
-	feed, err := f.DB.Subscribe(t.Context(), &model.FeedRequest{})
-	require.NoError(t, err)
-	defer feed.Close()
-	f.append(withTemporality(temporality.Delta, 0, 10))
-	var batch model.FeedBatch
-	require.NoError(t, feed.Poll(&batch))
-	require.Len(t, batch.Samples, 2)
-	for _, s := range batch.Samples {
-		require.Equal(t, start.UnixMilli(), s.ST)
-	}
 }

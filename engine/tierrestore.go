@@ -103,14 +103,13 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 		return nil, err
 	}
 	set := shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards})
-	set.Base = o.Shards
+	set.SetBase(o.Shards)
 	set.PairLabel = o.PairLabel
 	shards := make([]shard.Options, o.Shards)
 	for i := range shards {
 		shards[i] = o.dirs().ShardDirs(dir, i)
 		shards[i].Bucket = b
 		shards[i].Failpoint = opts.Failpoint
-		shards[i].DenseBlocks = func() bool { return level >= LevelDenseBlocks }
 	}
 	place := func(key []byte) int { return set.Place(set.Layout(), key, model.HashKey(key)) }
 	if result.Windows, err = shard.RestoreVersions(ctx, shards, place, versions, skip); err != nil {
@@ -125,17 +124,17 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	return result, datadir.EndRestore(o.FS, dir)
 }
 
-// describeStore returns the feature level that tier objects require, and the records that they preserve.
+// describeStore returns the feature level of a store that is restored from tier objects, and the records that they preserve.
 func describeStore(versions []shard.Version) (level int, image *MetaImage) {
-	level = LevelObjects
-	creation := LevelFirst
+	level = LevelFloor
+	creation := 0
 	defaults := 0
 	for _, v := range versions {
 		level = max(level, v.Meta.Origin.Level)
 		creation = max(creation, v.Meta.Origin.CreationLevel)
 		defaults = max(defaults, v.Meta.Origin.CreationDefaults)
 	}
-	if creation == LevelFirst {
+	if creation == 0 {
 		return level, &MetaImage{}
 	}
 

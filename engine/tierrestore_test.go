@@ -39,11 +39,6 @@ type oldSamples struct {
 const oldSeries, oldPairLabel = 300, "replica"
 
 func newOldSamples(t *testing.T, seed uint64, shards int) *oldSamples {
-	return newOldSamplesUpTo(t, seed, shards, nil)
-}
-
-// newOldSamplesUpTo is newOldSamples with Options.MaxLevel.
-func newOldSamplesUpTo(t *testing.T, seed uint64, shards int, maxLevel *int) *oldSamples {
 	h := &history{t: t, rng: rand.New(rand.NewPCG(seed, 16)), fs: vfs.NewMem(), clock: timerlessClock{clock.NewManual(start)},
 		now: contents{map[string]map[int64]uint64{}, map[string]string{}}}
 	h.store = objstoretest.NewMem(h.clock.Now)
@@ -51,7 +46,6 @@ func newOldSamplesUpTo(t *testing.T, seed uint64, shards int, maxLevel *int) *ol
 	h.opts.Shards = shards
 	h.opts.PairLabel = oldPairLabel
 	h.opts.Clock = h.clock
-	h.opts.MaxLevel = maxLevel
 	h.opts.Objects = ObjectOptions{Store: h.store, TierAfter: 60 * 24 * time.Hour, CacheBytes: -1}
 	h.open()
 	x := &oldSamples{history: h}
@@ -496,7 +490,7 @@ func TestTierAuditFindsArchivedObjects(t *testing.T) {
 
 func TestRestoreTierKeepsLevels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newOldSamplesUpTo(t, 1, 1, new(LevelWebhooksAndTemporality))
+		x := newOldSamples(t, 1, 1)
 		defer func() { x.must(x.db.Close()) }()
 		restoredLevels := func() []int {
 			fsys := vfs.NewMem()
@@ -510,13 +504,12 @@ func TestRestoreTierKeepsLevels(t *testing.T) {
 			defer func() { require.NoError(t, db.Close()) }()
 			return []int{db.set.Level(), CreationLevel(db), CreationDefaults(db)}
 		}
-		require.Equal(t, []int{LevelObjects, LevelFirst, 0}, restoredLevels())
+		require.Equal(t, []int{LevelFloor, 0, 0}, restoredLevels())
 
-		x.must(x.db.enableLevel(t.Context(), LevelWebhooksAndTemporality))
-		_, err := x.db.meta.ChangeRecords(0, []model.RecordChange{{Changes: CreationRecords(LevelVerified, DefaultsLabels)}})
+		_, err := x.db.meta.ChangeRecords(0, []model.RecordChange{{Changes: CreationRecords(9, DefaultsLabels)}})
 		x.must(err)
 		x.add()
 		x.moveToTier()
-		require.Equal(t, []int{LevelWebhooksAndTemporality, LevelVerified, DefaultsLabels}, restoredLevels())
+		require.Equal(t, []int{LevelFloor, 9, DefaultsLabels}, restoredLevels())
 	})
 }

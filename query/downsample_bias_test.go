@@ -255,7 +255,6 @@ func TestNewSamplesInDownsampledDataCauseAWarning(t *testing.T) {
 	check("after the first batch", 4320, false)
 	h.write(s, batches[1])
 	check("after the second batch", 8639, true)
-	h.must(h.dbs[0].KeepLateSamples(t.Context()))
 	downsample := func() {
 		h.flush()
 		h.clock.ms.Add(dayMs)

@@ -66,7 +66,7 @@ func TestBuiltinOnEngine(t *testing.T) {
 			}
 			promqltest.RunBuiltinTestsWithStorage(t, e.Upstream(), func(tb testing.TB) storage.Storage {
 				// The suite's time is 1970: nothing may be too old.
-				db, err := storageengine.Open("data", &storageengine.Options{ReadTemporality: true, FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
+				db, err := storageengine.Open("data", &storageengine.Options{FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
 				if err != nil {
 					tb.Fatal(err)
 				}

@@ -43,7 +43,7 @@ func newCounterStore(tb testing.TB) *counterStore {
 	s.clock.ms.Store(weekEnd)
 
 	var err error
-	s.db, err = engine.Open("data", &engine.Options{ReadTemporality: true, FS: vfs.NewMem(), Clock: &s.clock, Shards: 1, Retention: -1, MinFreeBytes: -1})
+	s.db, err = engine.Open("data", &engine.Options{FS: vfs.NewMem(), Clock: &s.clock, Shards: 1, Retention: -1, MinFreeBytes: -1})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, s.db.Close()) })
 	return s

@@ -7,15 +7,12 @@ import (
 	"github.com/strandline-db/strandline/shard/chunk"
 )
 
-// writeHistograms writes the histograms of a series in columnar chunks, if these are allowed.
+// writeHistograms writes the histograms of a series in columnar chunks.
 func (bw *blockWriter) writeHistograms(w *block.Writer, bs []blob, tier Tier) error {
 	if len(bs) == 0 {
 		return nil
 	}
 	size, effort := samplesPerChunk[tier], chunk.Balanced
-	if bw.opts.ColumnarHistograms == nil || !bw.opts.ColumnarHistograms() {
-		return bw.writeBlobs(w, chunk.Blobs, bs, size/2)
-	}
 	if tier == Cold {
 		effort = chunk.Smallest
 	}

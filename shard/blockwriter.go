@@ -125,6 +125,10 @@ func tierCompression(t Tier) int { return [...]int{Hot: 0, Warm: 1, Cold: 3}[t] 
 
 // newBlock starts a block file. siblings has the other blocks of the plan, or nil for those that are not started.
 func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan, siblings []*pendingBlock) (*pendingBlock, error) {
+	if err := bw.opts.beforeWrite(); err != nil {
+		return nil, err
+	}
+
 	var sibling *block.Writer
 	if first := cmp.Or(siblings...); first != nil {
 		sibling = first.w
@@ -150,7 +154,6 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan, siblings []*pe
 	if err != nil {
 		return nil, err
 	}
-	w.AllowVersion2(bw.opts.DenseBlocks)
 	return &pendingBlock{w: w, name: b.name, hash: b.hash, file: file.sum}, nil
 }
 

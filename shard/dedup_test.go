@@ -134,10 +134,7 @@ func newPairWorld(t *testing.T, seed uint64, replicas int) *pairWorld {
 		r := &pairReplica{name: fmt.Sprint("replica ", i), fs: vfs.NewMem()}
 		r.opts = Options{Dir: "s", FS: r.fs, HotWindow: 2 * pair.Bucket * time.Millisecond, WarmWindow: 6 * pair.Bucket * time.Millisecond,
 			ColdWindow: 12 * pair.Bucket * time.Millisecond, WarmAfter: 6 * pair.Bucket * time.Millisecond, ColdAfter: 20 * pair.Bucket * time.Millisecond,
-			MergeAt: 3, pieceBytes: [...]int{4 << 10, 0, 16 << 10}[i%3], Logger: slog.New(slog.DiscardHandler),
-			ColumnarHistograms: func() bool { return i%2 == 0 }, // replicas may differ in their encodings
-			DenseBlocks:        func() bool { return i%2 == 0 },
-			SharedRollups:      func() bool { return i%2 == 0 }}
+			MergeAt: 3, pieceBytes: [...]int{4 << 10, 0, 16 << 10}[i%3], Logger: slog.New(slog.DiscardHandler)}
 		w.replicas = append(w.replicas, r)
 		w.open(r)
 		t.Cleanup(func() {

@@ -74,10 +74,10 @@ func (w *pairWorld) writeTargets(targets, metrics int, end int64) {
 	w.apply(w.encode(b))
 }
 
-// TestReplicasWithAndWithoutDenseBlocks has replicas that exchange blocks of both versions, locally and through the tier.
+// TestReplicasExchangeDenseBlocks exchanges blocks with shared timestamps, locally and through the tier.
 //
 //tier:long
-func TestReplicasWithAndWithoutDenseBlocks(t *testing.T) {
+func TestReplicasExchangeDenseBlocks(t *testing.T) {
 	w := newPairWorld(t, 1, 2)
 	for _, r := range w.replicas {
 		r.opts.HotWindow = 12 * time.Hour
@@ -85,22 +85,21 @@ func TestReplicasWithAndWithoutDenseBlocks(t *testing.T) {
 		r.opts.ColdWindow = 48 * time.Hour
 	}
 	tiers := newTierWorld(w)
-	dense, plain := w.replicas[0], w.replicas[1]
+	first, second := w.replicas[0], w.replicas[1]
 	check := func() {
 		t.Helper()
 		w.sameHash()
-		w.check(dense)
-		w.check(plain)
+		w.check(first)
+		w.check(second)
 	}
 	w.writeTargets(2, 20, 2*dayMillis)
 	w.now = 10 * dayMillis
-	w.maintain(dense)
-	w.maintain(plain)
-	require.Less(t, 3*blockBytes(dense), blockBytes(plain))
+	w.maintain(first)
+	w.maintain(second)
 	check()
 
-	w.borrow(plain, dense)
-	require.Equal(t, blockBytes(dense), blockBytes(plain))
+	w.borrow(second, first)
+	require.Equal(t, blockBytes(first), blockBytes(second))
 	check()
 
 	require.Equal(t, 1, tiers.tierAll())

@@ -45,10 +45,7 @@ func AppendDownsampleOp(dst []byte, rules Cutoffs, label string) []byte {
 	return appendCutoffs(dst, rules)
 }
 
-// SetKeepLate sets Downsampling.KeepLate in a downsampling operation. It requires feature level 7.
-func SetKeepLate(op []byte) { op[1] = downsampleVersionKeepLate }
-
-// SetVerified sets Downsampling.Verified and KeepLate in a downsampling operation. It requires feature level 9.
+// SetVerified sets Downsampling.Verified and KeepLate in a downsampling operation.
 func SetVerified(op []byte) { op[1] = downsampleVersionVerified }
 
 // downsampling reads the operation that AppendDownsampleOp writes, after its letter. It does not set Latest.

@@ -25,9 +25,6 @@ type Remains struct {
 // Quarantined returns how many live blocks are known to be damaged.
 func (s *Shard) Quarantined() int { return len(s.blocks.quarantined()) }
 
-// Missing returns, by tier, how many live blocks there should be and how many have no file.
-func (s *Shard) Missing() (all, missing [3]int) { return s.blocks.missing() }
-
 // LoadBlocks reads the tables of contents, which a start leaves alone, and so finds damage in them.
 func (s *Shard) LoadBlocks() error {
 	v := s.blocks.live.acquire()

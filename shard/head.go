@@ -77,7 +77,6 @@ type head struct {
 
 	recorded atomic.Pointer[map[string]bool] // see Shard.SetRecorded
 
-	plainStarts bool // see Options.PlainStarts
 }
 
 // Counts are totals since the shard was opened.

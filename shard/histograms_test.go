@@ -260,7 +260,6 @@ func TestHistogramConversionAndRollups(t *testing.T) {
 	w.maintain(r)
 	plain, files := blockBytes(r), rollupFiles(w.pairWorld, r)
 	w.must(r.Close())
-	r.opts.ColumnarHistograms = func() bool { return true }
 	w.open(r)
 	if n := w.compareWindows(r, win, model.AllHistogramFields); n.direct != 2 || n.rolledUp != 0 || len(files) == 0 || r.Stats().RollupBytes[Hot] == 0 {
 		t.Fatalf("plain chunks: %+v, rollup files %v", n, files)

@@ -146,7 +146,7 @@ func BenchmarkHistogramChunks(b *testing.B) {
 
 func BenchmarkReadHistograms(b *testing.B) {
 	const samples = 720
-	s, err := Open(Options{Dir: "s", FS: vfs.NewMem(), ColumnarHistograms: func() bool { return true }})
+	s, err := Open(Options{Dir: "s", FS: vfs.NewMem()})
 	if err != nil {
 		b.Fatal(err)
 	}

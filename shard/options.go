@@ -38,8 +38,8 @@ type Options struct {
 	// Levels returns the store's feature level, and the level and the defaults with which it was created. Tier objects
 	// record them. It may be nil.
 	Levels func() (current, creation, defaults int)
-	// PlainStarts removes the temporality from the start timestamps that selections, watches and tails return.
-	PlainStarts bool
+	// BeforeWrite is called before a block or a rollup file is created, which fails with its error. It may be nil.
+	BeforeWrite func() error
 
 	// A block never crosses a boundary of its tier's window. Each window is a multiple
 	// of the one before. Defaults: 1 day, 7 days, 28 days.
@@ -51,15 +51,6 @@ type Options struct {
 	MergeAt int
 	// DisableRollups stops the shard from building and reading rollup files. Results are the same.
 	DisableRollups bool
-	// ColumnarHistograms is called before native histograms are written to a block, and reports
-	// whether they may be stored in columnar chunks, which older versions cannot read. Nil means no.
-	ColumnarHistograms func() bool
-	// DenseBlocks is called when a block or its rollups would benefit from version 2 of their format, and reports whether
-	// they may use it. Older releases cannot read it. Nil means no.
-	DenseBlocks func() bool
-	// SharedRollups is called before a rollup file is written and while one is outdated. It reports whether rollup files may use
-	// version 3 of their format, in which series share timestamps. Older releases cannot read it. Nil means no.
-	SharedRollups func() bool
 	// FlushFiles is the maximum number of blocks that a flush writes at a time. Default and
 	// maximum: 32.
 	FlushFiles int
@@ -172,6 +163,13 @@ func (o *Options) tierDir(t Tier) string {
 		return o.ColdDir
 	}
 	return o.Dir
+}
+
+func (o *Options) beforeWrite() error {
+	if o.BeforeWrite == nil {
+		return nil
+	}
+	return o.BeforeWrite()
 }
 
 func (o *Options) fail(name string) {

@@ -137,9 +137,6 @@ func (r *seriesReader) chunk(b *liveBlock, m *block.ChunkMeta) (_ []byte, err er
 
 // Read implements model.Series. It decodes directly into the columns if they are empty.
 func (x *selected) Read(dst *model.Columns) error {
-	if x.sel.q.opts.PlainStarts {
-		defer removeTemporality(dst, len(dst.ST), len(dst.Hist))
-	}
 	return x.read(dst, x.planner.plan(readKind{}))
 }
 

@@ -16,9 +16,6 @@ import (
 
 // ReadWindows implements model.WindowedSeries.
 func (x *selected) ReadWindows(dst *model.Columns, w *model.Windows) error {
-	if x.sel.q.opts.PlainStarts {
-		defer removeTemporality(dst, 0, 0)
-	}
 	if len(x.blocks) == 0 && reduce.Supports(w) {
 		if p := x.plainHead(); p != nil {
 			return x.readPlainHead(dst, w, p)

@@ -34,11 +34,8 @@ func localRollupPolicy(tier Tier, blockBytes int64) rollupPolicy {
 }
 
 // tieredRollupPolicy returns the policy for a block in the object store. Its budget is large, because a series without rollups
-// cannot be read while the bucket is unavailable. Without shared timestamps, any budget would exclude most series.
-func tieredRollupPolicy(objectBytes int64, sharesTimestamps bool) rollupPolicy {
-	if !sharesTimestamps {
-		return rollupPolicy{grid: rollupGrid(Cold), maxBytes: math.MaxInt64}
-	}
+// cannot be read while the bucket is unavailable.
+func tieredRollupPolicy(objectBytes int64) rollupPolicy {
 	return rollupPolicy{grid: rollupGrid(Cold), maxBytes: max(objectBytes/2, minRollupBudget)}
 }
 

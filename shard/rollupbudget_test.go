@@ -112,7 +112,7 @@ func TestRollupsMustBeFasterThanChunks(t *testing.T) {
 }
 
 func TestRollupBudgetEndsWithNothing(t *testing.T) {
-	b := newRollupBudget(tieredRollupPolicy(0, true))
+	b := newRollupBudget(tieredRollupPolicy(0))
 	const tooLarge = minRollupBudget + 1
 	for !b.accepts(tooLarge) {
 		b.admit(1, 1, 1000)
@@ -122,12 +122,9 @@ func TestRollupBudgetEndsWithNothing(t *testing.T) {
 	require.False(t, b.admit(1, 1, 1<<30))
 }
 
-func TestTieredRollupsOfThePreviousFormatHaveNoBudget(t *testing.T) {
+func TestTieredRollupsMayHaveHalfOfObjectSize(t *testing.T) {
 	const objectBytes = 1 << 20
-	previous := newRollupBudget(tieredRollupPolicy(objectBytes, false))
-	require.True(t, previous.accepts(3*objectBytes))
-
-	current := newRollupBudget(tieredRollupPolicy(objectBytes, true))
+	current := newRollupBudget(tieredRollupPolicy(objectBytes))
 	require.True(t, current.accepts(objectBytes/2))
 	require.False(t, current.accepts(objectBytes/2+1))
 }

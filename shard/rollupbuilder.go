@@ -14,9 +14,8 @@ import (
 // can choose between the rollup and the samples chunk by chunk. Consecutive chunks form a segment with one table, which the
 // budget admits or omits as a whole.
 type rollupBuilder struct {
-	sharing bool // the file has version 3
-	budget  rollupBudget
-	times   timeIndex
+	budget rollupBudget
+	times  timeIndex
 
 	w       *block.RollupWriter
 	record  []byte
@@ -48,12 +47,11 @@ type pendingColumn struct {
 	row int
 }
 
-func newRollupBuilder(p rollupPolicy, memory *budget.Read, sharing bool) *rollupBuilder {
+func newRollupBuilder(p rollupPolicy, memory *budget.Read) *rollupBuilder {
 	return &rollupBuilder{
-		sharing: sharing,
-		budget:  newRollupBudget(p),
-		times:   timeIndex{memory: memory, columns: map[timesDigest]*timeColumn{}},
-		table:   rollup.TableWriter{Grid: p.grid},
+		budget: newRollupBudget(p),
+		times:  timeIndex{memory: memory, columns: map[timesDigest]*timeColumn{}},
+		table:  rollup.TableWriter{Grid: p.grid},
 	}
 }
 
@@ -138,7 +136,7 @@ func (rb *rollupBuilder) addFloats(r *block.Reader, floats []block.ChunkMeta) (e
 func (rb *rollupBuilder) timesScope(r *block.Reader, floats []block.ChunkMeta) (scope timesDigest, err error) {
 	const maxUndividedBuckets = 64
 	span := uint64(floats[len(floats)-1].MaxT - floats[0].MinT)
-	if !rb.sharing || span > uint64(maxUndividedBuckets*rb.table.Grid) {
+	if span > uint64(maxUndividedBuckets*rb.table.Grid) {
 		return scope, nil
 	}
 
@@ -160,10 +158,7 @@ func (rb *rollupBuilder) addChunk(m *block.ChunkMeta, t []int64, v []float64) {
 		return
 	}
 
-	column := &timeColumn{}
-	if rb.sharing {
-		column = rb.times.find(rb.scope, rb.data)
-	}
+	column := rb.times.find(rb.scope, rb.data)
 	if !rb.continues(column, shape) {
 		rb.endSegment()
 		rb.startSegment(column, shape)
@@ -175,11 +170,7 @@ func (rb *rollupBuilder) addChunk(m *block.ChunkMeta, t []int64, v []float64) {
 	if !s.shared {
 		s.pending = append(s.pending, pendingColumn{column, rb.table.Rows()})
 	}
-	if rb.sharing {
-		rb.table.Add(t, v, rb.budget.maxRawBytes(len(rb.data)))
-	} else {
-		rb.table.AddStandalone(t, v)
-	}
+	rb.table.Add(t, v, rb.budget.maxRawBytes(len(rb.data)))
 }
 
 // continues reports whether a chunk can be added to the segment. The rows of a segment are consecutive in one time table.
@@ -227,13 +218,6 @@ func (rb *rollupBuilder) admittedTable() []byte {
 	s := &rb.segment
 	if rb.table.Rows() == 0 {
 		return nil
-	}
-	if !rb.sharing {
-		rb.buf = rb.table.EncodeStandalone(rb.buf[:0])
-		if size := int64(len(rb.buf)); !rb.budget.admit(size, size, s.cost) {
-			return nil
-		}
-		return rb.buf
 	}
 
 	const headerBytes = 8 // approximately, including that of the segment

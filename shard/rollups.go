@@ -89,11 +89,7 @@ func (bs *blockSet) scrubRollups(ctx context.Context, b *liveBlock, pace func(by
 }
 
 // isOutdated reports whether a rollup file has an earlier version than new files would.
-func (o *Options) isOutdated(file *block.Rollups) bool {
-	return file != nil && !file.CanShare() && o.sharesRollups()
-}
-
-func (o *Options) sharesRollups() bool { return o.SharedRollups != nil && o.SharedRollups() }
+func isOutdated(file *block.Rollups) bool { return file != nil && !file.CanShare() }
 
 // buildRollups writes the missing rollup files of local blocks and then replaces the outdated ones, for the newest blocks first.
 func (c *compactor) buildRollups(ctx context.Context) error {
@@ -109,7 +105,7 @@ func (c *compactor) buildRollups(ctx context.Context) error {
 		case b.ref.Object != nil || b.bad.Load() != nil || isShort:
 		case file == nil:
 			missing = append(missing, b)
-		case c.opts.isOutdated(file):
+		case isOutdated(file):
 			outdated = append(outdated, b)
 		}
 	}
@@ -162,7 +158,7 @@ func (o *Options) writeTieredRollups(ctx context.Context, r *block.Reader, name 
 	if err := r.Load(); err != nil {
 		return err
 	}
-	f, err := o.createRollupFile(block.Sequential(ctx), r, name, tieredRollupPolicy(objectBytes, o.sharesRollups()))
+	f, err := o.createRollupFile(block.Sequential(ctx), r, name, tieredRollupPolicy(objectBytes))
 	if err != nil {
 		return err
 	}
@@ -172,6 +168,10 @@ func (o *Options) writeTieredRollups(ctx context.Context, r *block.Reader, name 
 // createRollupFile returns an unfinished file with the rollups of a loaded block. The size of compressed records is known only
 // once they are written, so it starts over with fewer rollups if they exceed the budget.
 func (o *Options) createRollupFile(ctx context.Context, r *block.Reader, name string, policy rollupPolicy) (storage.Writable, error) {
+	if err := o.beforeWrite(); err != nil {
+		return nil, err
+	}
+
 	const encoderBytes = 2 << 20
 	const offsetBytes = 12 // per series: the size of its record, and its entry in the table of offsets
 	memory := rollupBufferBytes + encoderBytes + offsetBytes*int64(r.Meta().Series)
@@ -180,7 +180,7 @@ func (o *Options) createRollupFile(ctx context.Context, r *block.Reader, name st
 	}
 	defer budget.Of(ctx).Release(memory)
 
-	rb := newRollupBuilder(policy, budget.Of(ctx), o.sharesRollups())
+	rb := newRollupBuilder(policy, budget.Of(ctx))
 	defer rb.times.release()
 	r = r.WithContext(block.OnePass(ctx))
 	for {
@@ -188,7 +188,7 @@ func (o *Options) createRollupFile(ctx context.Context, r *block.Reader, name st
 		if err != nil {
 			return nil, err
 		}
-		size, err := o.encodeRollups(ctx, f, rb, r)
+		size, err := encodeRollups(ctx, f, rb, r)
 		if err != nil {
 			return nil, errors.Join(err, f.Abort())
 		}
@@ -204,16 +204,10 @@ func (o *Options) createRollupFile(ctx context.Context, r *block.Reader, name st
 }
 
 // encodeRollups writes the contents of a rollup file, and returns their size.
-func (o *Options) encodeRollups(ctx context.Context, f io.Writer, rb *rollupBuilder, r *block.Reader) (size int64, err error) {
+func encodeRollups(ctx context.Context, f io.Writer, rb *rollupBuilder, r *block.Reader) (size int64, err error) {
 	counter := &countingWriter{w: f}
 	buffered := bufio.NewWriterSize(counter, rollupBufferBytes)
-	w := block.NewRollupWriter(buffered, r)
-	switch {
-	case rb.sharing:
-		err = w.EnableSharing()
-	case o.DenseBlocks != nil && o.DenseBlocks():
-		err = w.Compress()
-	}
+	w, err := block.NewRollupWriter(buffered, r)
 	if err != nil {
 		return 0, err
 	}

@@ -1,7 +1,10 @@
 package shard
 
 import (
+	"encoding/binary"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"math"
 	"os"
@@ -51,7 +54,7 @@ func TestRollupsOfRelease(t *testing.T) {
 		b, err := fs.ReadFile(golden, name)
 		return errors.Join(err, vfs.WriteFile(mem, path.Join("s", name), b))
 	}))
-	s, err := Open(Options{Dir: "s", FS: mem, SharedRollups: func() bool { return true }})
+	s, err := Open(Options{Dir: "s", FS: mem})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
 
@@ -80,25 +83,46 @@ func TestRollupsOfRelease(t *testing.T) {
 	requireRollupVersions(t, s, 1, 0)
 }
 
-// newOutdatedWorld returns two cold blocks with rollups of version 2. Setting *enabled permits version 3.
-func newOutdatedWorld(t *testing.T) (_ *tierWorld, _ *pairReplica, enabled *bool) {
+// newOutdatedWorld returns two cold blocks with the rollups of version 2 that release 0.8.0 has written for their samples.
+func newOutdatedWorld(t *testing.T, tiered bool) (*tierWorld, *pairReplica) {
 	days, r := newColdWorld(t)
-	enabled = new(bool)
-	r.opts.SharedRollups = func() bool { return *enabled }
 	w := newTierWorld(days)
 	w.writeSeries("0", scrapeTimes(0, 60_000, 4*dayMillis), func(int) float64 { return float64(w.rng.IntN(100)) })
 	w.maintain(r)
+	place := "local"
+	if tiered {
+		place = "tiered"
+		require.Equal(t, 2, w.tierAll())
+	}
+
+	blocks := r.blocks.live.current().blocks
+	w.must(r.Close())
+	for i, b := range blocks {
+		current, err := vfs.ReadFile(r.fs, rollupName(b.path))
+		w.must(err)
+		old, err := os.ReadFile(fmt.Sprintf("testdata/rollups-v2/%s-%d.rollup.tbl", place, i))
+		w.must(err)
+		copyBlockIdentity(old, current)
+		w.must(vfs.WriteFile(r.fs, rollupName(b.path), old))
+	}
+
+	w.open(r)
 	requireRollupVersions(t, r.Shard, 0, 2)
-	return w, r, enabled
+	return w, r
 }
 
-// Rollups of local and tiered blocks are converted once that is permitted, and after a crash at any step.
+// copyBlockIdentity makes the rollup file dst belong to the block of src. See block/FORMAT.md for the footer.
+func copyBlockIdentity(dst, src []byte) {
+	const footerBytes, identityOffset, checksumOffset = 36, 24, 32
+	footer := dst[len(dst)-footerBytes:]
+	copy(footer[identityOffset:], src[len(src)-footerBytes+identityOffset:])
+	binary.LittleEndian.PutUint32(footer[checksumOffset:], crc32.Checksum(footer[:checksumOffset], crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// Rollups of local and tiered blocks are converted, also after a crash at any step.
 func TestRollupsAreConverted(t *testing.T) {
 	for _, tiered := range []bool{false, true} {
-		w, r, enabled := newOutdatedWorld(t)
-		if tiered {
-			require.Equal(t, 2, w.tierAll())
-		}
+		w, r := newOutdatedWorld(t, tiered)
 		convert := func(r *pairReplica) {
 			w.maintain(r)
 			for range 2 {
@@ -116,10 +140,8 @@ func TestRollupsAreConverted(t *testing.T) {
 			})
 			w.compareWindows(r, hourly())
 		}
-		w.offline("maintenance", func() { convert(r) })
-		requireRollupVersions(t, r.Shard, 0, 2)
+		check(r)
 
-		*enabled = true
 		crashes := 0
 		r.Shard.opts.Failpoint = func(name string) {
 			crashes++
@@ -147,9 +169,7 @@ func TestRollupsAreConverted(t *testing.T) {
 }
 
 func TestConversionOfUnavailableObjects(t *testing.T) {
-	w, r, enabled := newOutdatedWorld(t)
-	w.tierAll()
-	*enabled = true
+	w, r := newOutdatedWorld(t, true)
 
 	w.inject(objstoretest.Get, objstoretest.Fault{Err: errors.New("connection refused")})
 	require.ErrorIs(t, r.SyncObjects(t.Context(), true), model.ErrObjectStore)

@@ -115,7 +115,7 @@ func (t *tierer) nextOutdatedRollups() (next *liveBlock, seal Seal) {
 	seals := t.blocks.durable.Load().Seals
 	for _, b := range t.blocks.live.current().blocks { // They are not read.
 		isCandidate := b.ref.Object != nil && !b.keepsRollups.Load() && (next == nil || b.ref.MaxT > next.ref.MaxT)
-		if !isCandidate || !t.opts.isOutdated(b.rollups.Load()) {
+		if !isCandidate || !isOutdated(b.rollups.Load()) {
 			continue
 		}
 		if s := seals.find(b.ref.Seal); s != nil && s.Block != nil {

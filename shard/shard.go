@@ -25,7 +25,6 @@ type Shard struct {
 // newShard connects the components of a shard. None of them refers back to the Shard.
 func newShard(o Options) *Shard {
 	h := newHead(o.Symbols)
-	h.plainStarts = o.PlainStarts
 	blocks := newBlockSet(&o, h)
 	writer := &blockWriter{opts: &o, blocks: blocks}
 	return &Shard{

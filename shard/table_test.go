@@ -119,7 +119,7 @@ func TestTableApart(t *testing.T) {
 	if _, err := offer.CopyTo(t.Context(), "copy", nil, 0); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := CopyOffer(t.Context(), fsys, 0, "away", offer.Data, offer.fetch, 0); err != nil {
+	if _, _, err := (Copier{FS: fsys}).CopyRemote(t.Context(), 0, "away", offer.Data, offer.fetch); err != nil {
 		t.Fatal(err)
 	}
 	if err := to.Close(); err != nil {

@@ -183,7 +183,7 @@ func (t *Tail) emitRecords(parts iter.Seq[[]byte], emit func(*model.Batch) error
 			if keys, err = t.decode(r, &b, keys[:0]); err != nil {
 				return err
 			}
-			if err := emit(t.visible(&b)); err != nil {
+			if err := emit(&b); err != nil {
 				return err
 			}
 		}
@@ -277,7 +277,7 @@ func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, e
 		if err := r.addGathered(&b, x.Key(), times); err != nil || len(b.Series) == 0 {
 			return err
 		}
-		return emit(t.visible(&b))
+		return emit(&b)
 	})
 }
 

@@ -287,6 +287,10 @@ func (vs *versionSet) merge(ctx context.Context, wanted func(key []byte) bool, f
 // write copies the wanted series into a cold block of a shard, and adds them to the report. It writes no
 // file if there are none.
 func (vs *versionSet) write(ctx context.Context, shard int, file string, wanted func(key []byte) bool, report *RestoredWindow) error {
+	if err := vs.t.opts.beforeWrite(); err != nil {
+		return err
+	}
+
 	w, err := block.Create(ctx, vs.t.opts.storage(), file, block.WriterOptions{
 		Meta:        block.Meta{Shard: shard, Tier: uint8(Cold), Level: int(Cold), FromIndex: 1, ToIndex: 1},
 		Compression: tierCompression(Cold),
@@ -294,7 +298,6 @@ func (vs *versionSet) write(ctx context.Context, shard int, file string, wanted 
 	if err != nil {
 		return err
 	}
-	w.AllowVersion2(vs.t.opts.DenseBlocks)
 	var chunks []block.ChunkMeta
 	before := report.Series
 	err = vs.merge(ctx, wanted, func(v *openVersion, s *block.Scan, uncertain bool) (err error) {

@@ -329,9 +329,6 @@ func (h *head) dirtyLocked(w *Watch) {
 func (h *head) gatherLocked(x *series, t, st int64, v float64, hist *model.HistogramSample) {
 	wt := &h.mu.watch
 	wt.log = append(wt.log, model.FeedSample{Series: x.no, T: t, ST: st, V: v, Hist: hist})
-	if h.plainStarts {
-		removeFeedTemporality(&wt.log[len(wt.log)-1])
-	}
 	wt.urgent = wt.urgent || x.watched == urgently
 }
 

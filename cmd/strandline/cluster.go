@@ -138,11 +138,8 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 
 // writeFeatureLevel reports the level that the cluster uses, which decides whether a rollback is possible.
 func writeFeatureLevel(w io.Writer, s *cluster.Status) {
-	rollback := "nodes can be rolled back to any version that supports this level"
-	if s.Level == 0 {
-		rollback = "it does not prevent a rollback to any earlier version"
-	}
-	fmt.Fprintf(w, "the cluster uses feature level %d; %s\n%s\n", s.Level, rollback, describeLevelHold(s.LevelHold))
+	fmt.Fprintf(w, "the cluster uses feature level %d; nodes can be rolled back to any version that supports this level\n%s\n",
+		s.Level, describeLevelHold(s.LevelHold))
 }
 
 // writeReplicaNotes writes each kind of note once per node, because a full disk affects all replicas of a node.

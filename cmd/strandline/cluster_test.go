@@ -36,8 +36,7 @@ func TestStatusAge(t *testing.T) {
 
 func TestStatusShowsFeatureLevel(t *testing.T) {
 	for level, want := range map[int]string{
-		0: "uses feature level 0; it does not prevent a rollback",
-		2: "uses feature level 2; nodes can be rolled back to any version that supports this level",
+		12: "uses feature level 12; nodes can be rolled back to any version that supports this level",
 	} {
 		b, err := json.Marshal(cluster.Status{Level: level, Nodes: []cluster.NodeStatus{{Name: "n1", Level: 8, Answers: true}}})
 		require.NoError(t, err)

@@ -219,10 +219,10 @@ func writeSplitPlan(w io.Writer, p *admin.SplitPlan, target int) error {
 
 	fmt.Fprintf(w, `
 - Shards split one at a time. Reads and writes continue, but writes wait briefly during each split.
-- A split cannot be undone. Afterwards, versions without feature level %d cannot open the data.
+- A split cannot be undone.
 - Both halves share their blocks until compaction has rewritten them in the background. This temporarily
   requires about % .1f more disk space%s.
-`, engine.LevelSplits, decor.SizeB1024(extraBytes), where)
+`, decor.SizeB1024(extraBytes), where)
 	if tiered > 0 {
 		fmt.Fprintf(w, "- % .1f in the object-store tier will be rewritten in the background.\n", decor.SizeB1024(tiered))
 	}

@@ -8,9 +8,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -28,7 +26,6 @@ func downsampledDir(t *testing.T) (string, time.Time) {
 	dir, day := t.TempDir(), time.Now().Add(-20*24*time.Hour).Truncate(24*time.Hour)
 	db, err := engine.Open(dir, &engine.Options{
 		Shards: 2, Retention: -1, RetentionRules: []model.RetentionRule{{DownsampleAfter: 48 * time.Hour}},
-		MaxLevel: new(engine.LevelVerified), // Rollups would raise the level further.
 	})
 	require.NoError(t, err)
 	var b model.Batch
@@ -73,12 +70,9 @@ func responsesOf(p *process, day time.Time) (all []string) {
 func TestCopyOfDownsampledDataIsLossless(t *testing.T) {
 	dir, day := downsampledDir(t)
 	flags := []string{"--retention=0", "--self-scrape-interval=0"}
-	source := start(t, dir, append(flags, "--max-feature-level=9")...)
+	source := start(t, dir, flags...)
 	late := fmt.Sprintf(`{"metric":{"__name__":"requests_total"},"values":[1500],"timestamps":[%d]}`, day.UnixMilli()+500_000)
 	require.Contains(t, combinedOutput("import", tempFile(t, "late.jsonl", late), "--server", source.url), "1 sample replaced estimates")
-	format, err := os.ReadFile(filepath.Join(dir, "FORMAT"))
-	require.NoError(t, err)
-	require.Contains(t, string(format), `"version":10,`, "downsampling has raised the feature level to 9, which preserves the warning")
 	want := responsesOf(source, day)
 	require.Contains(t, want[0], "downsampled data: samples before")
 

@@ -109,7 +109,6 @@ const exportPieceSeries = 256
 // openForExport opens a data directory without changing its samples.
 func openForExport(dir string, o engine.Options) (*engine.DB, error) {
 	o.Passive = true
-	o.ReadTemporality = true
 	o.PieceSeries = exportPieceSeries
 	return engine.Open(dir, &o)
 }

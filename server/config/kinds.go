@@ -168,12 +168,24 @@ func count(field func(*Config) *int, least, most int) setter {
 	}
 }
 
+// minFeatureLevel equals engine.LevelFloor. It is checked here too, because a restore at startup precedes the engine.
+const minFeatureLevel = 12
+
 func maxFeatureLevel(c *Config, s string) error {
-	if c.MaxFeatureLevel = nil; s == "" {
+	c.MaxFeatureLevel = nil
+	if s == "" {
 		return nil
 	}
+
 	c.MaxFeatureLevel = new(int)
-	return count(func(c *Config) *int { return c.MaxFeatureLevel }, 0, math.MaxInt32)(c, s)
+	if err := count(func(c *Config) *int { return c.MaxFeatureLevel }, 0, math.MaxInt32)(c, s); err != nil {
+		return err
+	}
+	if *c.MaxFeatureLevel < minFeatureLevel {
+		return fmt.Errorf("this version requires at least %d, got %s; remove the setting, or keep running 0.8.0 while you may need to roll back to an earlier version",
+			minFeatureLevel, s)
+	}
+	return nil
 }
 
 // cron is a time that comes again.

@@ -29,7 +29,7 @@ func (h *Handler) HandleCopy(rc *fasthttp.RequestCtx, to Appender) {
 func (r *Request) appendCopy(b *model.Batch) (model.AppendResult, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), r.h.o.RequestTimeout)
 	defer cancel()
-	res, err := r.copyTo.Append(ctx, r.h.storable(b))
+	res, err := r.copyTo.Append(ctx, b)
 	if err != nil {
 		return res, err
 	}

@@ -20,15 +20,13 @@ const headerReplaced = "X-Strandline-Estimates-Replaced"
 type downsampledData struct {
 	reader model.Reader
 	before func() int64
-	keep   func(context.Context) error
 	logged rate.Sometimes
 }
 
 // ReportEstimates makes later writes report the estimates that they replace. before returns the time
-// in milliseconds before which the data of r may be downsampled. keep preserves the query warning
-// about such writes, and is called at most once per minute.
-func (h *Handler) ReportEstimates(r model.Reader, before func() int64, keep func(context.Context) error) {
-	h.downsampled.Store(&downsampledData{reader: r, before: before, keep: keep, logged: rate.Sometimes{Interval: tellEvery}})
+// in milliseconds before which the data of r may be downsampled.
+func (h *Handler) ReportEstimates(r model.Reader, before func() int64) {
+	h.downsampled.Store(&downsampledData{reader: r, before: before, logged: rate.Sometimes{Interval: tellEvery}})
 }
 
 // replacedEstimates counts and logs the samples of a batch that will replace estimates.
@@ -41,11 +39,6 @@ func (h *Handler) replacedEstimates(ctx context.Context, b *model.Batch) int {
 	n, err := countReplaced(ctx, d.reader, b, d.before())
 	if n > 0 {
 		d.logged.Do(func() {
-			ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the write proceeds even if a node is down
-			defer cancel()
-			if err == nil {
-				err = d.keep(ctx)
-			}
 			h.o.Logger.WarnContext(ctx, "samples replaced estimates in downsampled data, as retries do; if they are new, counts and sums "+
 				"are too low until all samples of those half hours are written again (logged at most once per minute)", "samples", n, "err", err)
 		})

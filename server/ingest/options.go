@@ -33,10 +33,6 @@ type Options struct {
 	Registerer     prometheus.Registerer // nil: metrics are not exposed
 	// AwaitDrops makes writes wait for the first call of SetDrops, so that none bypasses the drops at startup.
 	AwaitDrops bool
-	// RecordTemporality passes the temporality of samples to the Appender, in their start timestamps; see package
-	// temporality. By default, it gets plain times, so queries must infer which samples are deltas. Set it
-	// together with ReadTemporality in the options of the engine.
-	RecordTemporality bool
 	// AcceptFuture passes live samples to the Appender even if they are more than ten minutes ahead of Clock.
 	AcceptFuture bool
 	// DropConfirmer is optional.

@@ -9,7 +9,6 @@ import (
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // This file is the path of a decoded batch, for every protocol. Each stage is implemented in the file or the package
@@ -92,7 +91,7 @@ func (r *Request) runStages(w *stagedBatch) (res model.AppendResult, err error) 
 		return res, err
 	}
 	if !w.leftNothing {
-		res, err = r.client.append(ctx, r.appender, h.storable(owned))
+		res, err = r.client.append(ctx, r.appender, owned)
 		if err != nil {
 			return res, err
 		}
@@ -111,17 +110,6 @@ func (r *Request) runStages(w *stagedBatch) (res model.AppendResult, err error) 
 	r.countRejectedExemplars(b, &res, relabeled.Dropped)
 	h.refusals.noteAll(r.Context(), b, res.Rejected)
 	return res, nil
-}
-
-// storable returns a batch with the start timestamps that the Appender expects.
-func (h *Handler) storable(b *model.Batch) *model.Batch {
-	if h.o.RecordTemporality {
-		return b
-	}
-	if hasRecorded, _ := temporality.Scan(b); hasRecorded {
-		return temporality.Without(b)
-	}
-	return b
 }
 
 // stagedBatch is a batch as the stages so far have left it.

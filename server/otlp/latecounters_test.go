@@ -221,7 +221,7 @@ func dropSender(name string) *relabel.Config {
 }
 
 func newTruthStoreHandler(s *truthStore, to ingest.Appender) *Handler {
-	in, err := ingest.New(to, &ingest.Options{RecordTemporality: true})
+	in, err := ingest.New(to, nil)
 	require.NoError(s.t, err)
 	return New(in, nil)
 }

@@ -64,7 +64,7 @@ func dump(t *testing.T, s *querytest.Store) string {
 func ours(t *testing.T, kind string, body []byte, packed bool) (*fasthttp.RequestCtx, *querytest.Store) {
 	t.Helper()
 	s := querytest.New()
-	in, err := ingest.New(s, &ingest.Options{RecordTemporality: true})
+	in, err := ingest.New(s, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,6 @@ func newIngest(t *testing.T, o *ingest.Options) (*ingest.Handler, *querytest.Sto
 	t.Helper()
 	s := querytest.New()
 	o = cmp.Or(o, &ingest.Options{})
-	o.RecordTemporality = true
 	in, err := ingest.New(s, o)
 	require.NoError(t, err)
 	return in, s

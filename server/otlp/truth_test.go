@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -104,10 +105,10 @@ type truthStore struct {
 }
 
 func newTruthStore(t *testing.T) *truthStore {
-	db, err := engine.Open("data", &engine.Options{ReadTemporality: true, FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
+	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
-	in, err := ingest.New(db, &ingest.Options{RecordTemporality: true})
+	in, err := ingest.New(db, nil)
 	require.NoError(t, err)
 	s := &truthStore{t: t, db: db, handler: New(in, nil)}
 	for _, o := range []*query.Options{{CacheBytes: 1 << 20}, {DelayedNameRemoval: true}} {
@@ -359,7 +360,7 @@ func TestRateOfSubqueryWarnsAboutDeltas(t *testing.T) {
 	}
 }
 
-func TestAppenderGetsPlainStartsByDefault(t *testing.T) {
+func TestAppenderGetsTemporalityByDefault(t *testing.T) {
 	var starts []int64
 	in, err := ingest.New(appendFunc(func(b *model.Batch) error {
 		starts = append(starts, b.ST...)
@@ -371,6 +372,9 @@ func TestAppenderGetsPlainStartsByDefault(t *testing.T) {
 	require.NoError(t, err)
 	s := &truthStore{t: t, handler: New(in, nil)}
 	s.send("any", []exported{{end: 1, value: 1}, {end: 2, value: 1, cumulative: true}}, 1)
+	require.True(t, slices.ContainsFunc(starts, temporality.IsDelta))
+
+	starts = temporality.AppendStarts(nil, starts)
 	slices.Sort(starts)
 	require.Equal(t, []int64{0, truthEpoch * 1000}, slices.Compact(starts), "target_info has no start")
 }

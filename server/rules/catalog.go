@@ -78,10 +78,6 @@ type CatalogOptions struct {
 	TenantLabel string
 	// Sync waits until this node has all records that were written before.
 	Sync func(context.Context) error
-	// CheckRelease returns nil once no current or future node can run a release that ignores stored groups.
-	CheckRelease func(context.Context) error
-	// EnableWebhooks is CheckRelease for a group that has a webhook.
-	EnableWebhooks func(context.Context) error
 	// CheckDocumentWebhooks returns an error while a node would discard the messages of a Document.Webhook.
 	CheckDocumentWebhooks func(context.Context) error
 	// SetOwners receives the owners of the documents before their groups change; see auth.Authenticator.SetStoredOwners.
@@ -119,7 +115,7 @@ func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
 	o.Kinds = append(slices.Clip(o.Kinds), Kind{Name: groupKind, Groups: func(d *Document, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
 		return storedgroup.Parse(d.ID, d.Text, p)
 	}})
-	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckRelease, &o.EnableWebhooks, &o.CheckDocumentWebhooks} {
+	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckDocumentWebhooks} {
 		if *f == nil {
 			*f = func(context.Context) error { return nil }
 		}

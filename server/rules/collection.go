@@ -149,15 +149,6 @@ func (c *Collection) save(id, version string, text []byte, hook *Webhook, sameEx
 		return nil, err
 	}
 
-	if len(d.webhooks) > 0 {
-		if err := withTimeout(c.c.o.EnableWebhooks); err != nil {
-			return nil, fmt.Errorf("rules cannot have a webhook yet: %w", err)
-		}
-	}
-	if err := withTimeout(c.c.o.CheckRelease); err != nil {
-		return nil, fmt.Errorf("rules cannot be stored yet: %w", err)
-	}
-
 	return d, withTimeout(func(ctx context.Context) (err error) {
 		d.Version, err = c.c.store().Put(ctx, d.name(), version, value)
 		return err

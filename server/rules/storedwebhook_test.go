@@ -248,21 +248,6 @@ func TestWebhookIdentity(t *testing.T) {
 	})
 }
 
-func TestOnlyAValidWebhookRaisesTheFeatureLevel(t *testing.T) {
-	withRuler(t, func(f *rulerFixture) {
-		calls := 0
-		f.catalog.o.EnableWebhooks = func(context.Context) error {
-			calls++
-			return fmt.Errorf("%w: node n2 runs an older version", model.ErrUnavailable)
-		}
-		f.save(202, `{`+downAlert+`}`)
-		f.save(400, `{alert: Down, expr: "up ==", `+hookField+`}`)
-		require.Zero(t, calls)
-		require.Contains(t, f.save(503, `{`+downAlert+`, paused: true, `+hookField+`}`), "node n2 runs an older version")
-		require.Empty(t, f.ids())
-	})
-}
-
 func TestInvalidWebhooks(t *testing.T) {
 	withRuler(t, func(f *rulerFixture) {
 		for rule, want := range map[string]string{

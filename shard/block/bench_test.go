@@ -29,6 +29,7 @@ func benchFleet() []sample {
 			for j := range c.data {
 				c.data[j] = byte(rng.IntN(256))
 			}
+			c.data = opaqueChunk(c.data)[:len(c.data)]
 			s.chunks = append(s.chunks, c)
 		}
 	}

@@ -55,6 +55,12 @@ func randomSeries(rng *rand.Rand, n int) []sample {
 	return out
 }
 
+// opaqueChunk returns a chunk with arbitrary data after a timestamp column that is too small to be shared.
+func opaqueChunk(data []byte) []byte {
+	valid := new(chunk.Encoder).Floats(nil, []int64{1}, []float64{0}, nil)
+	return append(valid[:chunk.TimestampsLen(valid)], data...)
+}
+
 func randomChunks(rng *rand.Rand) []chunkIn {
 	var out []chunkIn
 	for _, kind := range []chunk.Kind{chunk.Floats, chunk.Blobs, chunk.Exemplars} {
@@ -64,6 +70,7 @@ func randomChunks(rng *rand.Rand) []chunkIn {
 			for i := range c.data {
 				c.data[i] = byte(rng.IntN(1 + rng.IntN(256)))
 			}
+			c.data = opaqueChunk(c.data)
 			c.meta = ChunkMeta{Kind: kind, MinT: t, MaxT: t + int64(rng.IntN(1000)), Count: 1 + rng.IntN(300)}
 			if kind == chunk.Floats {
 				c.meta.Stats = randomStats(rng, c.meta.Count)
@@ -89,16 +96,15 @@ func randomStats(rng *rand.Rand, count int) chunk.Stats {
 func writeBlock(t testing.TB, fs vfs.FS, path string, level int, in []sample) Meta {
 	t.Helper()
 	meta := Meta{ID: "b1", Shard: 3, Tier: 1, Level: 2, FromIndex: 10, ToIndex: 20}
-	return writeBlockWith(t, fs, path, WriterOptions{Meta: meta, Compression: level}, nil, in)
+	return writeBlockWith(t, fs, path, WriterOptions{Meta: meta, Compression: level}, in)
 }
 
-func writeBlockWith(t testing.TB, fs vfs.FS, path string, o WriterOptions, allowVersion2 func() bool, in []sample) Meta {
+func writeBlockWith(t testing.TB, fs vfs.FS, path string, o WriterOptions, in []sample) Meta {
 	t.Helper()
 	w, err := NewWriter(fs, path, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.AllowVersion2(allowVersion2)
 	for _, s := range in {
 		if err := w.StartSeries(s.key, s.no); err != nil {
 			t.Fatal(err)
@@ -181,7 +187,7 @@ func TestRoundTrip(t *testing.T) {
 		level := int(seed % 5)
 		in := randomSeries(rng, []int{1, 63, 64, 65, 300}[rng.IntN(5)])
 		in[0].chunks = append(in[0].chunks, chunkIn{ // there is a sample in each block
-			meta: ChunkMeta{Kind: chunk.Exemplars, MinT: 1 << 40, MaxT: 1 << 40, Count: 1}, data: []byte{1},
+			meta: ChunkMeta{Kind: chunk.Exemplars, MinT: 1 << 40, MaxT: 1 << 40, Count: 1}, data: opaqueChunk(nil),
 		})
 		fs := vfs.NewMem()
 		meta := writeBlock(t, fs, "b", level, in)
@@ -291,7 +297,7 @@ func TestWriterRefuses(t *testing.T) {
 		if err := w.StartSeries(key("2"), 1); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.AddChunk(chunk.Blobs, 1, 5, 1, nil, []byte("x")); err != nil {
+		if err := w.AddChunk(chunk.Blobs, 1, 5, 1, nil, opaqueChunk(nil)); err != nil {
 			t.Fatal(err)
 		}
 		if act(w) == nil {

@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/wal/varint"
@@ -107,7 +111,9 @@ func FuzzPostings(f *testing.F) {
 // FuzzRollups feeds whole rollup files.
 func FuzzRollups(f *testing.F) {
 	fs := vfs.NewMem()
-	putFile(f, fs, "b", seedBlock(f))
+	block, err := os.ReadFile(golden)
+	require.NoError(f, err)
+	putFile(f, fs, "b", block)
 	r, err := Open(fs, "b")
 	if err != nil {
 		f.Fatal(err)
@@ -115,7 +121,8 @@ func FuzzRollups(f *testing.F) {
 	f.Cleanup(func() { _ = r.Close() })
 	var good [][]byte
 	for _, version := range rollupVersions() {
-		file := encodeRollups(f, r, version, func(ord int) []byte { return make([]byte, ord) })
+		file, err := os.ReadFile(fmt.Sprintf("testdata/v%d.rollups", version))
+		require.NoError(f, err)
 		good = append(good, file)
 		f.Add(file)
 	}
@@ -127,7 +134,7 @@ func FuzzRollups(f *testing.F) {
 			ord := 0
 			err = errors.Join(x.Verify(t.Context(), func(size int) error {
 				ord++
-				if size != ord-1 {
+				if size != len(goldenRecord(ord-1)) {
 					t.Fatalf("record %d has %d bytes", ord-1, size)
 				}
 				return nil

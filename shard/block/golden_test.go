@@ -36,15 +36,20 @@ func goldenSeries() []sample {
 	return out
 }
 
+// smallSeries is goldenSeries with chunks that a Writer accepts.
+func smallSeries() []sample {
+	in := goldenSeries()
+	for _, s := range in {
+		for i := range s.chunks {
+			s.chunks[i].data = opaqueChunk(s.chunks[i].data)
+		}
+	}
+	return in
+}
+
 // TestGolden reads the checked-in sample of version 1.
 func TestGolden(t *testing.T) {
 	in, fs := goldenSeries(), vfs.NewMem()
-	if *rewrite {
-		writeBlock(t, fs, "new", 3, in)
-		if err := os.WriteFile(golden, fileBytes(t, fs, "new"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
 	b, err := os.ReadFile(golden)
 	if err != nil {
 		t.Fatal(err)

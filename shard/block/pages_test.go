@@ -18,7 +18,7 @@ func TestReleasePages(t *testing.T) {
 		in[i].chunks = nil
 		for at := range chunks {
 			meta := ChunkMeta{Kind: chunk.Blobs, MinT: at, MaxT: at, Count: 1}
-			in[i].chunks = append(in[i].chunks, chunkIn{meta, bytes.Repeat([]byte{byte(at)}, 1024)})
+			in[i].chunks = append(in[i].chunks, chunkIn{meta, opaqueChunk(bytes.Repeat([]byte{byte(at)}, 1024))[:1024]})
 		}
 	}
 	writeBlock(t, fs, "b", 1, in)

@@ -32,7 +32,7 @@ func pagePerSeries(t testing.TB, n int) *tieredFixture {
 		data := make([]byte, chunkPageSize)
 		_, _ = rng.Read(data) // never fails
 		in[i] = sample{key: model.AppendKey(nil, labels.FromStrings("n", fmt.Sprintf("%05d", i))),
-			chunks: []chunkIn{{meta: ChunkMeta{Kind: chunk.Blobs, Count: 1}, data: data}}}
+			chunks: []chunkIn{{meta: ChunkMeta{Kind: chunk.Blobs, Count: 1}, data: opaqueChunk(data)[:chunkPageSize]}}}
 	}
 	return newTieredFixture(t, 0, in)
 }

@@ -67,7 +67,7 @@ type Rollups struct {
 	shared  recent[sharedSection]
 }
 
-// CanShare reports whether the file has the version that RollupWriter.EnableSharing selects.
+// CanShare reports whether the file has version 3, in which records can refer to shared data.
 func (x *Rollups) CanShare() bool { return x.version == sharingRollups }
 
 // OpenRollups opens the block's rollup file, which shares the block's cache. A file that was written

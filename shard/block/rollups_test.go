@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/internal/storage"
@@ -18,16 +19,11 @@ import (
 func rollupVersions() []int { return []int{plainRollups, compressedRollups, sharingRollups} }
 
 // encodeRollups returns the rollup file of a block.
-func encodeRollups(t testing.TB, r *Reader, version int, record func(ord int) []byte) []byte {
+func encodeRollups(t testing.TB, r *Reader, record func(ord int) []byte) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	w := NewRollupWriter(&file, r)
-	switch version {
-	case compressedRollups:
-		require.NoError(t, w.Compress())
-	case sharingRollups:
-		require.NoError(t, w.EnableSharing())
-	}
+	w, err := NewRollupWriter(&file, r)
+	require.NoError(t, err)
 	for ord := range r.Meta().Series {
 		require.NoError(t, w.Add(record(ord)))
 	}
@@ -35,28 +31,38 @@ func encodeRollups(t testing.TB, r *Reader, version int, record func(ord int) []
 	return file.Bytes()
 }
 
+// compressedGolden returns the decompressed contents of a file that release 0.8.0 has written.
+func compressedGolden(t *testing.T, name string) []byte {
+	t.Helper()
+	compressed, err := os.ReadFile(name)
+	require.NoError(t, err)
+	b, err := zstd.DecodeTo(nil, compressed)
+	require.NoError(t, err)
+	return b
+}
+
 // TestRollupRecordsOfAllSizes covers groups of records, single cached records and uncached ones, in several offset pages.
 func TestRollupRecordsOfAllSizes(t *testing.T) {
 	rng, fs := rand.New(rand.NewPCG(1, 1)), vfs.NewMem()
-	in := make([]sample, rangesPerPage(compressedRollups)/2*groupRecords+groupRecords+3)
-	for i := range in {
-		in[i].key = model.AppendKeyLabel(nil, "n", fmt.Sprintf("%05d", i))
-	}
-	writeBlock(t, fs, "b", 0, in)
+	putFile(t, fs, "b", compressedGolden(t, "testdata/sizes.blk.zst"))
 	r, err := NewCache(256<<10).Open(fs, "b")
 	require.NoError(t, err)
 	defer r.Close()
 	require.NoError(t, r.Load())
-	record := func(ord int) []byte {
+	record := func(ord int) []byte { // Never change it, because the files in testdata have its results.
 		return bytes.Repeat([]byte{byte(ord)}, ord%7*[]int{1, 100, 1000}[ord/groupRecords%3])
 	}
 	for _, version := range rollupVersions() {
-		putFile(t, fs, "r", encodeRollups(t, r, version, record))
+		if version == sharingRollups {
+			putFile(t, fs, "r", encodeRollups(t, r, record))
+		} else {
+			putFile(t, fs, "r", compressedGolden(t, fmt.Sprintf("testdata/sizes.v%d.rollups.zst", version)))
+		}
 		x, err := r.OpenRollups(r.cache.Local(fs), "r")
 		require.NoError(t, err)
 		var buf []byte
 		for range 5000 {
-			ord := rng.IntN(len(in))
+			ord := rng.IntN(r.Meta().Series)
 			got, err := x.Record(t.Context(), uint32(ord), &buf)
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(got, record(ord)), "version %d, record %d", version, ord)
@@ -82,8 +88,8 @@ func TestRollupsShareDataAndCompressLargeRecords(t *testing.T) {
 		large[i] = byte(rng.IntN(8))
 	}
 	var file bytes.Buffer
-	w := NewRollupWriter(&file, r)
-	require.NoError(t, w.EnableSharing())
+	w, err := NewRollupWriter(&file, r)
+	require.NoError(t, err)
 	shared := map[[2]uint32]string{}
 	for ord := range in {
 		record := []byte(nil)
@@ -155,8 +161,11 @@ func TestGoldenRollupsAndBitFlips(t *testing.T) {
 	fs := vfs.NewMem()
 	putFile(t, fs, "block", block)
 	r := openBlock(t, fs, "block")
+	require.NoError(t, readRollups(t, r, encodeRollups(t, r, goldenRecord)))
+
 	for _, version := range rollupVersions() {
-		file := goldenFile(t, fmt.Sprintf("testdata/v%d.rollups", version), encodeRollups(t, r, version, goldenRecord))
+		file, err := os.ReadFile(fmt.Sprintf("testdata/v%d.rollups", version))
+		require.NoError(t, err)
 		require.NoError(t, readRollups(t, r, file))
 		for i := range file {
 			flipped := slices.Clone(file)

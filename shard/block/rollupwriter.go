@@ -23,32 +23,21 @@ type RollupWriter struct {
 	sizes  []byte // one uvarint per range
 	buf    []byte
 
-	version uint32
-	enc     *zstd.Encoder // nil for version 1
-	// These describe the group that is being filled in version 2 or 3.
+	enc *zstd.Encoder
+	// These describe the group that is being filled.
 	entries    []byte
 	small      []byte
 	shared     []byte
 	largeBytes int
 }
 
-// NewRollupWriter starts the rollup file of a loaded block, in version 1 of the format.
-func NewRollupWriter(w io.Writer, block *Reader) *RollupWriter {
-	return &RollupWriter{w: w, block: block, version: plainRollups}
-}
-
-// Compress selects version 2 of the format, which older releases cannot read. It must be called before Add.
-func (w *RollupWriter) Compress() (err error) {
-	w.version = compressedRollups
-	w.enc, err = newEncoder(zstd.SpeedDefault)
-	return err
-}
-
-// EnableSharing is like Compress, but selects version 3, which Share requires.
-func (w *RollupWriter) EnableSharing() error {
-	err := w.Compress()
-	w.version = sharingRollups
-	return err
+// NewRollupWriter starts the rollup file of a loaded block, in version 3 of the format.
+func NewRollupWriter(w io.Writer, block *Reader) (*RollupWriter, error) {
+	enc, err := newEncoder(zstd.SpeedDefault)
+	if err != nil {
+		return nil, err
+	}
+	return &RollupWriter{w: w, block: block, enc: enc}, nil
 }
 
 // Share stores data to which the next record and later ones can refer, and returns its location for Rollups.Shared.
@@ -62,11 +51,6 @@ func (w *RollupWriter) Share(data []byte) (group, offset uint32) {
 func (w *RollupWriter) Add(record []byte) error {
 	ord := w.series
 	w.series++
-	if w.enc == nil {
-		size, err := w.writeRecord(ord, record)
-		w.addRange(size)
-		return err
-	}
 	if ord%groupRecords == 0 {
 		w.entries = binary.AppendUvarint(w.entries, uint64(ord))
 	}
@@ -90,12 +74,10 @@ func (w *RollupWriter) Add(record []byte) error {
 // writeRecord writes a record as a section of its own, and returns the stored size.
 func (w *RollupWriter) writeRecord(ord int, record []byte) (int, error) {
 	contents := append(binary.AppendUvarint(nil, uint64(ord)), record...)
-	if w.version == sharingRollups {
-		// A query decodes only a few columns of a record but decompresses all of it, so a small saving is not worth the time.
-		w.buf = appendSection(w.buf[:0], contents, w.enc)
-		if len(w.buf) <= len(contents)*3/4 {
-			return w.w.Write(w.buf)
-		}
+	// A query decodes only a few columns of a record but decompresses all of it, so a small saving is not worth the time.
+	w.buf = appendSection(w.buf[:0], contents, w.enc)
+	if len(w.buf) <= len(contents)*3/4 {
+		return w.w.Write(w.buf)
 	}
 
 	w.buf = appendSection(w.buf[:0], contents, nil)
@@ -112,13 +94,11 @@ func (w *RollupWriter) endGroup() error {
 	w.addRange(w.largeBytes)
 	w.addRange(len(w.buf))
 
-	if w.version == sharingRollups {
-		start := len(w.buf)
-		if len(w.shared) > 0 {
-			w.buf = appendSection(w.buf, w.shared, w.enc)
-		}
-		w.addRange(len(w.buf) - start)
+	start := len(w.buf)
+	if len(w.shared) > 0 {
+		w.buf = appendSection(w.buf, w.shared, w.enc)
 	}
+	w.addRange(len(w.buf) - start)
 
 	w.entries = body[:0]
 	w.shared = w.shared[:0]
@@ -149,7 +129,7 @@ func (w *RollupWriter) Finish(grid int64) error {
 	if err != nil {
 		return err
 	}
-	footer := binary.LittleEndian.AppendUint32([]byte(rollupMagic), w.version)
+	footer := binary.LittleEndian.AppendUint32([]byte(rollupMagic), sharingRollups)
 	footer = binary.LittleEndian.AppendUint64(footer, offset)
 	footer = binary.LittleEndian.AppendUint32(footer, uint32(w.series))
 	footer = binary.LittleEndian.AppendUint32(footer, uint32(grid))
@@ -162,7 +142,7 @@ func (w *RollupWriter) Finish(grid int64) error {
 func (w *RollupWriter) writeOffsets() (offset uint64, _ error) {
 	var section []byte
 	sizes := varint.Reader{B: w.sizes}
-	perPage := int(rangesPerPage(w.version))
+	perPage := int(rangesPerPage(sharingRollups))
 	for first := 0; first < w.ranges; first += perPage {
 		w.buf = binary.LittleEndian.AppendUint64(w.buf[:0], offset)
 		for range min(perPage, w.ranges-first) {

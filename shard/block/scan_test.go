@@ -39,7 +39,7 @@ func TestOverlapsAgreesWithChunks(t *testing.T) {
 		for _, kind := range []chunk.Kind{chunk.Blobs, chunk.Exemplars} {
 			for n, at := rng.IntN(4), rng.Int64N(100)-50; n > 0; n-- {
 				m := ChunkMeta{Kind: kind, MinT: at, MaxT: at + rng.Int64N(8), Count: 1}
-				in[i].chunks, at = append(in[i].chunks, chunkIn{m, []byte{1}}), m.MaxT+1+rng.Int64N(20)
+				in[i].chunks, at = append(in[i].chunks, chunkIn{m, opaqueChunk(nil)}), m.MaxT+1+rng.Int64N(20)
 			}
 		}
 	}

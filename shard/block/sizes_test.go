@@ -75,7 +75,9 @@ func TestSizesByTier(t *testing.T) {
 
 	indexFile := int64(len(fileBytes(t, f.fs, "index")))
 	headers := local.Bytes.Headers / 2
-	require.Equal(t, sizes{Headers: headers, Index: indexFile - headers, Total: indexFile}, tiers["object-store"].Bytes)
+	timestamps := tiers["object-store"].Bytes.Timestamps // Shared columns stay on the local disk.
+	require.InEpsilon(t, local.Bytes.Timestamps/2, timestamps, 0.1)
+	require.Equal(t, sizes{Timestamps: timestamps, Headers: headers, Index: indexFile - headers - timestamps, Total: indexFile}, tiers["object-store"].Bytes)
 
 	require.Error(t, DumpSizes(f.fs, []string{"block.rollup.tbl"}, io.Discard))
 }

@@ -103,7 +103,7 @@ func TestTieredIndexIsLocal(t *testing.T) {
 }
 
 func TestIndexBelongsToOneObject(t *testing.T) {
-	f := newTieredFixture(t, 0, goldenSeries())
+	f := newTieredFixture(t, 0, smallSeries())
 	otherHash, otherSize := f.object, f.object
 	otherHash.SHA256[20]++
 	otherSize.Size++
@@ -128,7 +128,7 @@ func TestIndexBelongsToOneObject(t *testing.T) {
 }
 
 func TestIndexBitFlips(t *testing.T) {
-	requireIndexDetectsBitFlips(t, newTieredFixture(t, 0, goldenSeries()).fs)
+	requireIndexDetectsBitFlips(t, newTieredFixture(t, 0, smallSeries()).fs)
 }
 
 func requireIndexDetectsBitFlips(t *testing.T, fs vfs.FS) {
@@ -175,7 +175,7 @@ func TestGoldenIndex(t *testing.T) {
 }
 
 func FuzzIndex(f *testing.F) {
-	x := newTieredFixture(f, 0, goldenSeries())
+	x := newTieredFixture(f, 0, smallSeries())
 	f.Add(fileBytes(f, x.fs, "index"))
 	bucket := NewBucket(BucketOptions{Store: x.store})
 	f.Cleanup(bucket.Close)
@@ -190,7 +190,7 @@ func FuzzIndex(f *testing.F) {
 }
 
 func TestDownload(t *testing.T) {
-	f := newTieredFixture(t, 0, goldenSeries())
+	f := newTieredFixture(t, 0, smallSeries())
 	_, b := f.open(t, BucketOptions{})
 	var got bytes.Buffer
 	if err := b.Download(t.Context(), &got, f.object); err != nil || !bytes.Equal(got.Bytes(), f.data) {

@@ -44,13 +44,11 @@ func scrapedSeries(targets, metrics int) (out []sample) {
 	return out
 }
 
-func always() bool { return true }
-
 // writeShared writes the file "block" with shared timestamps, and checks that it returns the same chunks.
 func writeShared(t testing.TB, o WriterOptions, in []sample) (*vfs.MemFS, *Reader) {
 	t.Helper()
 	fs := vfs.NewMem()
-	writeBlockWith(t, fs, "block", o, always, in)
+	writeBlockWith(t, fs, "block", o, in)
 	r := openBlock(t, fs, "block")
 	requireSeries(t, r, in)
 	return fs, r
@@ -121,18 +119,8 @@ func TestTieredBlockKeepsOnlyRepeatedTimestampsLocally(t *testing.T) {
 func TestBlockWithoutSharedTimestampsHasVersion1(t *testing.T) {
 	regular := scrapedSeries(1, 1)
 	regular[0].chunks = []chunkIn{{ChunkMeta{Kind: chunk.Floats, MinT: 1, MaxT: 2, Count: 2}, new(chunk.Encoder).Floats(nil, []int64{1, 2}, []float64{1, 2}, nil)}}
-	for name, test := range map[string]struct {
-		in    []sample
-		calls int
-	}{"no jitter": {regular, 0}, "not allowed": {scrapedSeries(3, 3), 1}} {
-		calls := 0
-		fs := vfs.NewMem()
-		writeBlockWith(t, fs, "block", WriterOptions{}, func() bool { calls++; return false }, test.in)
-		writeBlockWith(t, fs, "plain", WriterOptions{}, nil, test.in)
-		require.Equal(t, test.calls, calls, name)
-		require.Equal(t, fileBytes(t, fs, "plain"), fileBytes(t, fs, "block"), name)
-		require.EqualValues(t, firstVersion, openBlock(t, fs, "block").version, name)
-	}
+	_, r := writeShared(t, WriterOptions{}, regular)
+	require.EqualValues(t, firstVersion, r.version)
 }
 
 func TestLargeFlushUsesSnappy(t *testing.T) {
@@ -146,8 +134,8 @@ func TestLargeFlushUsesSnappy(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, sectionSnappy, fileBytes(t, fs, "block")[c.seriesPages.at(largeFlushPages).off])
 
-	for o, allow := range map[WriterOptions]func() bool{{FromHead: true}: nil, {}: always, {FromHead: true, Compression: 3}: always} {
-		writeBlockWith(t, fs, "other", o, allow, in)
+	for _, o := range []WriterOptions{{}, {FromHead: true, Compression: 3}} {
+		writeBlockWith(t, fs, "other", o, in)
 		require.EqualValues(t, firstVersion, openBlock(t, fs, "other").version)
 	}
 }
@@ -168,7 +156,6 @@ func FuzzSnappySection(f *testing.F) {
 func TestWriterRejectsChunkThatResemblesReference(t *testing.T) {
 	w, err := NewWriter(vfs.NewMem(), "block", WriterOptions{})
 	require.NoError(t, err)
-	w.AllowVersion2(always)
 	require.NoError(t, w.StartSeries(scrapedSeries(1, 1)[0].key, 1))
 	require.ErrorIs(t, w.AddChunk(chunk.Floats, 1, 1, 1, nil, []byte{sharedMark, 0, 0}), chunk.ErrCorrupt)
 	require.NoError(t, w.Abort())

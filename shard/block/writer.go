@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
 	"unsafe"
 
 	"github.com/klauspost/compress/zstd"
@@ -102,9 +101,8 @@ type Writer struct {
 
 	maxSection int64
 
-	allowVersion2 func() bool // nil if the block must have version 1
-	version       uint32      // the lowest that can represent the sections so far
-	fromHead      bool
+	version  uint32 // the lowest that can represent the sections so far
+	fromHead bool
 
 	indexEnc     *zstd.Encoder
 	chunkEnc     *zstd.Encoder // nil: chunks as they are
@@ -178,15 +176,6 @@ func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions
 		return nil, errors.Join(err, w.f.Abort())
 	}
 	return w, nil
-}
-
-// AllowVersion2 sets the function that reports whether the block may use version 2 of the format, in which chunks share
-// their timestamps. That is called at most once, and only if the block would benefit. Nil, which is the default, means no.
-// It must be set before the first series.
-func (w *Writer) AllowVersion2(allow func() bool) {
-	if allow != nil {
-		w.allowVersion2 = sync.OnceValue(allow)
-	}
 }
 
 // knownColumnLimit returns the number of timestamp columns that each of some concurrent writers remembers. Together, they
@@ -313,13 +302,13 @@ func (w *Writer) AddChunk(kind chunk.Kind, minT, maxT int64, count int, stats *c
 
 // appendToPage appends a chunk to the chunk page, with a reference instead of its timestamps if these can be shared.
 func (w *Writer) appendToPage(kind chunk.Kind, data []byte) error {
-	if w.allowVersion2 != nil && hasTimestampColumn(kind) {
+	if hasTimestampColumn(kind) {
 		column := data[:chunk.TimestampsLen(data)]
 		if len(column) == 0 { // A reader could mistake it for a reference.
 			return fmt.Errorf("%s: %w", w.path, chunk.ErrCorrupt)
 		}
 		var shared bool
-		if len(column) >= minSharedColumn && w.allowVersion2() {
+		if len(column) >= minSharedColumn {
 			w.page, shared = w.timestamps.share(w.page, column)
 		}
 		if shared {
@@ -402,7 +391,7 @@ func (w *Writer) endSeriesPage() error {
 		return nil
 	}
 	isTemporary := w.fromHead && w.meta.Compression == 0
-	if isTemporary && len(w.seriesPages) >= largeFlushPages && w.allowVersion2 != nil && w.allowVersion2() {
+	if isTemporary && len(w.seriesPages) >= largeFlushPages {
 		w.version = secondVersion
 		w.buf = appendSnappySection(w.buf[:0], w.series)
 	} else {

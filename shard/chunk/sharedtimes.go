@@ -18,9 +18,6 @@ const (
 // timestamps, so a Decoder that has one decodes them only once for adjacent series. The zero value is ready
 // for use.
 type SharedTimes struct {
-	// Deprecated: Small has no effect, because the memory is always limited to about 32 KiB.
-	Small bool
-
 	columns map[uint64]sharedColumn // by the first 8 bytes of a chunk, which cover its count and start
 	encoded []byte
 	decoded []int64

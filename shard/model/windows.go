@@ -73,11 +73,6 @@ type Merged struct {
 	Dropped, Switches int // as in pair.Outcome, for the samples that were decoded
 }
 
-// Divide reports whether a window starts or ends between two timestamps.
-func (w *Windows) Divide(minT, maxT int64) bool {
-	return w.bound(w.First, minT, maxT) || w.bound(w.First-w.Width, minT, maxT)
-}
-
 // bound reports whether one of first, first+Step and so on is in [minT, maxT).
 func (w *Windows) bound(first, minT, maxT int64) bool {
 	if first >= minT {

@@ -33,18 +33,3 @@ func VerifyChecksum(object []byte) error {
 func appendChecksum(dst, body []byte) []byte {
 	return fmt.Appendf(dst, "%s%08x\"}\n", checksumKey, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 }
-
-// ErrSeal is ErrChecksum.
-//
-// Deprecated: Use ErrChecksum.
-var ErrSeal = ErrChecksum
-
-// Seal calls AddChecksum.
-//
-// Deprecated: Use AddChecksum.
-func Seal(object []byte) []byte { return AddChecksum(object) }
-
-// CheckSeal calls VerifyChecksum.
-//
-// Deprecated: Use VerifyChecksum.
-func CheckSeal(object []byte) error { return VerifyChecksum(object) }

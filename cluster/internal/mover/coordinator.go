@@ -80,10 +80,8 @@ func (c *coordinator) seed(m *placement.Map) error {
 				return err
 			}
 		}
-		if m.Level.Level > 0 {
-			if err := placement.Put(ch, placement.LevelKey, 0, &m.Level); err != nil {
-				return err
-			}
+		if err := placement.Put(ch, placement.LevelKey, 0, &m.Level); err != nil {
+			return err
 		}
 		if len(m.Nodes) > placement.Replication {
 			if err := placement.Put(ch, placement.AutomationKey, 0, &placement.Automation{Initial: true}); err != nil {

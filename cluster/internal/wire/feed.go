@@ -59,7 +59,7 @@ func PutFeedBatch(dst []byte, b *model.FeedBatch, room int) []byte {
 const (
 	feedReset = 1 << iota
 	// feedExpired is followed by FeedBatch.Expired. Only retention rules set that, so every node
-	// supports engine.LevelRules.
+	// supports feature level 3.
 	feedExpired
 )
 

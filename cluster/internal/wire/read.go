@@ -24,7 +24,7 @@ import (
 //
 // Times start from 0. The bytes of a histogram are those of a shard's log.
 
-// Flags of a page. Estimates exist only once every node supports engine.LevelRules.
+// Flags of a page.
 const (
 	pageStarts = 1 << iota
 	pageEstimates

@@ -47,33 +47,26 @@ func TestResourceIdentityDependsOnTheStore(t *testing.T) {
 		require.NoError(t, stop())
 	}
 	expect(t.TempDir(), "new", "200")
-	old := t.TempDir()
-	expect(old, "held", "100", "max-feature-level", "9")
+	old := olderStore(t)
 	expect(old, "upgraded", "100")
 	expect(old, "corrected", "200", "otlp-identify-resources", "true")
 }
 
-// TestClusterAgreesOnResourceIdentity writes to a node that could use the identity, whatever its peer supports.
-//
 //tier:long
-func TestClusterAgreesOnResourceIdentity(t *testing.T) {
-	for peerLevel, sum := range map[string]string{"9": "100", "10": "200"} {
-		t.Run(peerLevel, func(t *testing.T) {
-			t.Parallel()
-			peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", testport.Addr(t), testport.Addr(t), testport.Addr(t))
-			node := func(name, level string) Config {
-				return testConfig(t, t.TempDir(), "cluster-node", name, "cluster-peers", peers, "shards", "1", "max-feature-level", level)
-			}
-			for _, c := range []Config{node("n2", "10"), node("n3", peerLevel)} {
-				t.Cleanup(wiring.Background(func(ctx context.Context) { _ = Run(ctx, c) }))
-			}
-			addr, _ := runServer(t, node("n1", "10"))
-			f := &fixture{t: t, url: "http://" + addr}
-			f.exportHosts("m")
-			_, text := f.request(http.MethodGet, "/api/v1/query?query=sum(m)&consistency=linearizable", "")
-			require.Contains(t, text, `"`+sum+`"`)
-		})
+func TestNewClusterIdentifiesResources(t *testing.T) {
+	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", testport.Addr(t), testport.Addr(t), testport.Addr(t))
+	node := func(name string) Config {
+		return testConfig(t, t.TempDir(), "cluster-node", name, "cluster-peers", peers, "shards", "1")
 	}
+	for _, c := range []Config{node("n2"), node("n3")} {
+		t.Cleanup(wiring.Background(func(ctx context.Context) { _ = Run(ctx, c) }))
+	}
+
+	addr, _ := runServer(t, node("n1"))
+	f := &fixture{t: t, url: "http://" + addr}
+	f.exportHosts("m")
+	_, text := f.request(http.MethodGet, "/api/v1/query?query=sum(m)&consistency=linearizable", "")
+	require.Contains(t, text, `"200"`)
 }
 
 func TestUndatedAndExpiredExemplars(t *testing.T) {

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -16,10 +17,15 @@ import (
 )
 
 // olderStore returns a data directory that has the defaults of version 0.5.0.
-func olderStore(t *testing.T) string {
+func olderStore(t *testing.T) string { return storeCreatedAt(t, newDefaultsLevel-1) }
+
+// storeCreatedAt returns an empty data directory with the records of a release before 0.9.0 that had a feature level.
+func storeCreatedAt(t *testing.T, level int) string {
 	dir := t.TempDir()
-	_, stop := runServer(t, testConfig(t, dir, "max-feature-level", "9"))
-	require.NoError(t, stop())
+	db, err := engine.Open(dir, &engine.Options{Shards: 2, Passive: true, MinFreeBytes: -1})
+	require.NoError(t, err)
+	require.NoError(t, db.ChangeRecords(t.Context(), &model.RecordChange{Changes: engine.CreationRecords(level, 0)}))
+	require.NoError(t, db.Close())
 	return dir
 }
 
@@ -44,10 +50,19 @@ func TestWarningAboutOldDefaults(t *testing.T) {
 	}
 	require.Empty(t, warnings(kafka), "created by an older version")
 	createAt(newDefaultsLevel)
-	require.Empty(t, warnings(kafka+"max-feature-level: 9"), "limited after its creation")
+	require.Empty(t, warnings(kafka), "created with the new defaults")
 	createAt(9)
 	require.Contains(t, warnings(""), "set otlp-identify-resources")
 	require.NotContains(t, warnings(""), "kafka-group")
 	require.Contains(t, warnings(kafka), "set kafka-group")
 	require.Empty(t, warnings(kafka+"kafka-group: strandline\notlp-identify-resources: false"))
+}
+
+func TestMaxFeatureLevelMustReachFloor(t *testing.T) {
+	load := func(level int) error {
+		_, err := config.Load(nil, map[string]string{"max-feature-level": fmt.Sprint(level)})
+		return err
+	}
+	require.NoError(t, load(engine.LevelFloor))
+	require.ErrorContains(t, load(engine.LevelFloor-1), "remove the setting")
 }

@@ -34,8 +34,8 @@ func runLabelServer(t *testing.T, dir, file string, flags ...string) labelServer
 
 // storeWithOldLabels returns a data directory that has the defaults of version 0.8.0, and the samples of a text.
 func storeWithOldLabels(t *testing.T, samples string) string {
-	dir := t.TempDir()
-	s := runLabelServer(t, dir, "otlp: {}", "max-feature-level", "11", "replica-label", "")
+	dir := storeCreatedAt(t, engine.LevelFloor)
+	s := runLabelServer(t, dir, "otlp: {}", "replica-label", "")
 	s.post(http.StatusNoContent, "/api/v1/import", samples)
 	s.stop()
 	return dir
@@ -165,24 +165,17 @@ func TestOperatorReplicaFollowsReplicaLabel(t *testing.T) {
 	}
 }
 
-// TestClusterAgreesOnLabels writes to a node that supports the new labels, whatever its peer supports.
-//
 //tier:long
-func TestClusterAgreesOnLabels(t *testing.T) {
-	for peerLevel, bucket := range map[int]string{engine.LevelDenseBlocks: "", engine.LevelNewest: "production"} {
-		t.Run(fmt.Sprint(peerLevel), func(t *testing.T) {
-			t.Parallel()
-			peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", testport.Addr(t), testport.Addr(t), testport.Addr(t))
-			for name, level := range map[string]int{"n2": engine.LevelNewest, "n3": peerLevel} {
-				c := testConfig(t, t.TempDir(), "cluster-node", name, "cluster-peers", peers, "shards", "1", "max-feature-level", fmt.Sprint(level))
-				t.Cleanup(wiring.Background(func(ctx context.Context) { _ = Run(ctx, c) }))
-			}
-			s := runLabelServer(t, t.TempDir(), "", "cluster-node", "n1", "cluster-peers", peers, "shards", "1")
-
-			s.writeInflux(http.StatusNoContent, "/api/v2/write?bucket=production", 500)
-			s.expect(fmt.Sprintf("orders{bucket=%q}", bucket), "500")
-			s.writeOperatorPair("pair")
-			s.expect("sum(pair)", "100")
-		})
+func TestNewClusterHasNewLabels(t *testing.T) {
+	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", testport.Addr(t), testport.Addr(t), testport.Addr(t))
+	for _, name := range []string{"n2", "n3"} {
+		c := testConfig(t, t.TempDir(), "cluster-node", name, "cluster-peers", peers, "shards", "1")
+		t.Cleanup(wiring.Background(func(ctx context.Context) { _ = Run(ctx, c) }))
 	}
+	s := runLabelServer(t, t.TempDir(), "", "cluster-node", "n1", "cluster-peers", peers, "shards", "1")
+
+	s.writeInflux(http.StatusNoContent, "/api/v2/write?bucket=production", 500)
+	s.expect(`orders{bucket="production"}`, "500")
+	s.writeOperatorPair("pair")
+	s.expect("sum(pair)", "100")
 }

@@ -66,7 +66,6 @@ func TestDropAPI(t *testing.T) {
 	f.request("POST", "/api/v1/import", "m{a=\"1\",b=\"1\"} 1\nm{a=\"2\",b=\"2\"} 1\nn{a=\"1\"} 1\nn 1\nexported 1\nfederated{job=\"f\"} 1\nidle 1\nmatched_total 1\n")
 	expect("GET admin/drops/dry_run?metric=m&label=a", 200, `"label":{"series":2,"colliding":0,`)
 	expect("GET admin/drops/dry_run?label=a", 200, `"label":{"series":3,"colliding":2,"mergedInto":1,"example":["{__name__=\"n\"`)
-	expect("GET admin/drops/dry_run?metric=m", 200, `"raisesFeatureLevel":true`)
 	for range 2 {
 		expect("POST admin/drops?metric=m&label=b", 200, "success")
 	}

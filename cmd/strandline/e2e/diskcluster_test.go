@@ -54,7 +54,7 @@ func TestDiskFilledByReplication(t *testing.T) {
 		c.launch(t, 2)
 		write()
 	}
-	await(t, "the first delete", func() error {
+	await(t, "a delete", func() error {
 		res, err := http.PostForm(c.nodes[2].base+"/api/v1/admin/tsdb/delete_series", url.Values{"match[]": {"other"}})
 		if err != nil {
 			return err
@@ -65,7 +65,6 @@ func TestDiskFilledByReplication(t *testing.T) {
 		}
 		return nil
 	})
-	awaitClusterStatus(t, c.nodes[2], "the feature level", func(s *cluster.Status) bool { return s.Level > 0 })
 	l.check(t, c.nodes[2].base, first, next) // from the other nodes
 
 	require.NoError(t, os.Remove(filepath.Join(v.dir, "filler")))

@@ -16,9 +16,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// The feature levels to which releases up to 0.8.0 raise a data directory for these features.
+const (
+	levelLowerCutoff = 1
+	levelRules       = 3
+	levelHistograms  = 4
 )
 
 // freezeScenario lets a release write one or more stores.
@@ -83,7 +89,7 @@ func freezeStandalone(run *freezeRun) {
 	r.writeHistograms("first", r.made.Add(-3*time.Hour))
 	if r.since("0.3.0") {
 		// The histograms are stored in columns only after the first ones have raised the level.
-		awaitMaintenance(r.t, "the level of histograms", func() bool { return r.level() >= engine.LevelHistograms })
+		awaitMaintenance(r.t, "the level of histograms", func() bool { return r.level() >= levelHistograms })
 		r.writeHistograms("columns", r.made.Add(-3*time.Hour))
 	}
 	r.restart()
@@ -158,7 +164,7 @@ func (r *standaloneFreeze) writeBlocks() {
 // downsample writes the meters once the rules are in effect, because a new rule that affects stored samples is delayed.
 func (r *standaloneFreeze) downsample() {
 	awaitMaintenance(r.t, "the retention rules", func() bool {
-		return metric(r.t, r.s, "strandline_retention_rules_pending") == "0" && r.level() >= engine.LevelRules
+		return metric(r.t, r.s, "strandline_retention_rules_pending") == "0" && r.level() >= levelRules
 	})
 	from := frozenWindowStart(r.made, frozenMeterWindow).Add(frozenDay)
 	r.writeMeters(from)
@@ -335,7 +341,7 @@ func freezeRemovedFuture(r *freezeRun) {
 	future := r.made.AddDate(50, 0, 0).Truncate(frozenDay)
 	r.write(frozenFloats("frozen_future", future, time.Second, 5000, func(i int) float64 { return math.Sin(float64(i)) }, "source", "future"))
 
-	awaitMaintenance(r.t, "the removal", func() bool { return formatVersionOf(r.t, r.path("data"))-1 == engine.LevelLowerCut })
+	awaitMaintenance(r.t, "the removal", func() bool { return formatVersionOf(r.t, r.path("data"))-1 == levelLowerCutoff })
 	r.expectValue("removed", "absent_over_time(frozen_future[1d])", future.Add(2*time.Hour), 1)
 	r.awaitLedger(r.s)
 	r.s.kill(r.t)

@@ -94,14 +94,10 @@ func (f *frozenCopy) awaitChecks(t *testing.T, s *strandline) {
 	}
 }
 
-// verifyHold checks that the upgrade holds the feature level, and then writes samples that would otherwise raise it.
-func (f *frozenCopy) verifyHold(t *testing.T, s *strandline) {
+// verifyWrites checks that the upgrade has started no hold of the feature level, and writes samples in the newest encodings.
+func (f *frozenCopy) verifyWrites(t *testing.T, s *strandline) {
 	t.Helper()
-	if f.set.MaxLevel < engine.LevelNewest {
-		hold := levelHoldOf(t, s)
-		require.NotNil(t, hold, "the upgrade must hold the feature level")
-		require.LessOrEqual(t, hold.Level, f.set.MaxLevel)
-	}
+	awaitNoLevelHold(t, s)
 
 	writeJittered(t, s.base, 0, f.set.Made)
 	end, total := sendDeltas(t, f.set.Made.Add(-2*time.Hour), s.base)
@@ -119,28 +115,35 @@ func levelHoldOf(t *testing.T, s *strandline) *engine.LevelHold {
 	return status.Hold
 }
 
-// verifyStopped checks all files of a data directory, and that the release would still accept its feature level.
-func (f *frozenCopy) verifyStopped(t *testing.T, dir string) {
+func awaitNoLevelHold(t *testing.T, s *strandline) {
 	t.Helper()
-	strand(t, "check", "data", f.path(dir))
-	require.LessOrEqual(t, formatVersionOf(t, f.path(dir))-1, f.set.MaxLevel, "the feature level of %s", dir)
-}
-
-// raiseLevel ends the hold, and waits until the rollups in the data directories that match a pattern are converted.
-func (f *frozenCopy) raiseLevel(t *testing.T, s *strandline, dirs string) {
-	t.Helper()
-	await(t, "raising the feature level", func() error {
-		if out, err := run(t, "feature-level", "raise", "--server", s.base); err != nil {
-			return fmt.Errorf("%w: %s", err, out)
-		}
-		return nil
-	})
 	await(t, "the end of the hold", func() error {
 		if hold := levelHoldOf(t, s); hold != nil {
 			return fmt.Errorf("level %d is held", hold.Level)
 		}
 		return nil
 	})
+}
+
+// verifyReadOnlyCommands checks that offline commands that only read keep the feature level of a data directory.
+func (f *frozenCopy) verifyReadOnlyCommands(t *testing.T, dir string) {
+	t.Helper()
+	before := formatVersionOf(t, f.path(dir))
+	strand(t, "check", "data", f.path(dir))
+	strand(t, "export", "--data", f.path(dir), "--match", "no_such_metric")
+	require.Equal(t, before, formatVersionOf(t, f.path(dir)), "the format of %s", dir)
+}
+
+// verifyStopped checks all files of a data directory that a server has opened, and its feature level.
+func (f *frozenCopy) verifyStopped(t *testing.T, dir string) {
+	t.Helper()
+	strand(t, "check", "data", f.path(dir))
+	require.Equal(t, engine.LevelFloor, formatVersionOf(t, f.path(dir))-1, "the feature level of %s", dir)
+}
+
+// awaitConvertedRollups waits until the rollups in the data directories that match a pattern have the newest version.
+func (f *frozenCopy) awaitConvertedRollups(t *testing.T, dirs string) {
+	t.Helper()
 	awaitMaintenance(t, "converted rollups", func() bool {
 		return !slices.ContainsFunc(rollupVersions(t, f.path(dirs)), func(version uint32) bool { return version < sharedRollupsVersion })
 	})
@@ -163,18 +166,18 @@ func rollupVersions(t *testing.T, dirs string) (versions []uint32) {
 	return slices.Compact(versions)
 }
 
-// thawStandalone upgrades a server. The results must be the same during the hold, after a flush, and at the newest feature level.
+// thawStandalone upgrades a server. The results must be the same at first, after a flush, and with converted rollups.
 func (f *frozenCopy) thawStandalone(t *testing.T) {
-	f.verifyStopped(t, "data")
+	f.verifyReadOnlyCommands(t, "data")
 	s := f.serve(t, "data", freeAddr(t))
 	f.verify(t, s)
-	f.verifyHold(t, s)
+	f.verifyWrites(t, s)
 	s.terminate(t)
 	f.verifyStopped(t, "data")
 
 	s = f.serve(t, "data", freeAddr(t))
 	f.verify(t, s)
-	f.raiseLevel(t, s, "data")
+	f.awaitConvertedRollups(t, "data")
 	f.verify(t, s)
 	s.terminate(t)
 	strand(t, "check", "data", f.path("data"))
@@ -229,14 +232,14 @@ func (f *frozenCopy) thawCluster(t *testing.T) {
 	c := f.cluster(t)
 	c.form(t)
 	f.verifyNodes(t, c)
-	f.verifyHold(t, c.nodes[0])
+	f.verifyWrites(t, c.nodes[0])
 	for i, n := range c.nodes {
 		n.terminate(t)
 		f.verifyStopped(t, fmt.Sprint("n", i+1))
 	}
 
 	c.form(t)
-	f.raiseLevel(t, c.nodes[0], "n?")
+	f.awaitConvertedRollups(t, "n?")
 	f.verifyNodes(t, c)
 }
 
@@ -377,8 +380,8 @@ func isWideAndDeduplicated(b shard.BlockRef) bool {
 
 func isNarrow(b shard.BlockRef) bool { return b.MaxT-b.MinT < (7 * frozenDay).Milliseconds() }
 
-// TestFrozenDownsamplingRule upgrades a server on which 0.4.0 has applied a downsampling rule. New samples must stay raw until the
-// hold of the feature level ends, and irregular series also afterwards.
+// TestFrozenDownsamplingRule upgrades a server on which 0.4.0 has applied a downsampling rule. New samples must be downsampled,
+// except those of irregular series.
 //
 //tier:long
 func TestFrozenDownsamplingRule(t *testing.T) {
@@ -388,10 +391,6 @@ func TestFrozenDownsamplingRule(t *testing.T) {
 	from := frozenWindowStart(f.set.Made, 2).Add(frozenDay)     // That window has no other samples.
 	write(t, f.path("meters.jsonl"), string(meterHistory(t, from)))
 	strand(t, "import", f.path("meters.jsonl"), "--server", s.base)
-	awaitOutput(t, s.child, "feature level 9 is postponed until")
-	require.Equal(t, meterSeries, rawMeterSeries(t, s, "regular", from), "series that wait for the end of the hold")
-
-	f.raiseLevel(t, s, "data")
 	awaitMaintenance(t, "downsampling", func() bool { return rawMeterSeries(t, s, "regular", from) == 0 })
 	require.Equal(t, meterSeries, rawMeterSeries(t, s, "irregular", from), "irregular series that stay raw")
 	checkMeterTotals(t, s, from, "after the downsampling")
@@ -399,7 +398,7 @@ func TestFrozenDownsamplingRule(t *testing.T) {
 }
 
 // TestReleasedInheritedHold upgrades a cluster of 0.6.0, whose owner files record no release, to the latest release and then to
-// this version. The first upgrade starts a hold of the feature level, which the second must keep.
+// this version. The first upgrade starts a hold of the feature level, which the second ends.
 //
 //tier:released
 func TestReleasedInheritedHold(t *testing.T) {
@@ -411,12 +410,20 @@ func TestReleasedInheritedHold(t *testing.T) {
 	c.form(t)
 	require.NotNil(t, levelHoldOf(t, c.nodes[0]))
 
-	for i := range c.nodes {
-		c.programs[i] = program
-		c.restart(t, i)
-	}
-	f.verifyHold(t, c.nodes[0])
+	c.programs[0] = program
+	c.restart(t, 0)
+	f.verifyWrites(t, c.nodes[0])
 	f.verifyNodes(t, c)
+
+	for _, binary := range []string{*latest, program} { // a rollback, and then the upgrade
+		for i := range c.nodes {
+			if c.programs[i] != binary {
+				c.programs[i] = binary
+				c.restart(t, i)
+			}
+		}
+		f.verifyNodes(t, c)
+	}
 	for i, n := range c.nodes {
 		n.terminate(t)
 		f.verifyStopped(t, fmt.Sprint("n", i+1))

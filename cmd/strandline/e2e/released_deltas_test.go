@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/engine"
 )
 
 // TestReleasedClusterWithDeltas queries deltas that a release has stored, from a new node without shards,
@@ -21,7 +19,7 @@ func TestReleasedClusterWithDeltas(t *testing.T) {
 	t.Parallel()
 	needRelease(t, *latest)
 	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}, more: func(string) []string { return []string{"--shards", "4"} }}
-	c.holdReleased(engine.LevelWebhooksAndTemporality - 1) // so that queries must infer the temporality
+	c.holdReleased(9) // so that queries must infer the temporality
 	c.place(t)
 	c.form(t)
 	end, total := sendDeltas(t, time.Now().Add(-time.Hour).Truncate(time.Second), c.nodes[0].base)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -15,13 +14,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/engine"
 )
 
-// TestReleasedClusterWithDownsampledImport checks that an import of downsampled data fails while a node
-// is below its feature level, that the others can be rolled back until it succeeds, and that the data
-// then survives a crash of all nodes.
+// TestReleasedClusterWithDownsampledImport checks that a node that is held below the feature level of imported downsampled
+// data stores it too, and that the data survives a rollback and a crash of all nodes.
 //
 //tier:released
 func TestReleasedClusterWithDownsampledImport(t *testing.T) {
@@ -29,7 +25,7 @@ func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 	needRelease(t, *latest)
 	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *latest}}
 	c.more = func(string) []string { return []string{"--shards=2", "--flush-interval=2h", "--head-bytes=64MiB"} }
-	c.holdReleased(engine.LevelSummaries - 1)
+	c.holdReleased(6)
 	c.place(t)
 	c.form(t)
 	l := &histogramLoad{first: time.Now().Add(-time.Hour).Truncate(time.Second)}
@@ -55,15 +51,12 @@ func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "m.jsonl")
 	require.NoError(t, os.WriteFile(file, []byte(lines), 0o600))
-	res, err := http.Post(bases[0]+"/api/v1/import", "application/json", strings.NewReader(lines))
-	require.NoError(t, err)
-	require.NoError(t, res.Body.Close())
-	require.Equal(t, http.StatusServiceUnavailable, res.StatusCode)
+	strand(t, "import", file, "--server", bases[0])
 	change(0, *latest)
 	change(0, program)
 	change(2, program)
 
-	for _, base := range bases[:2] { // the second import changes nothing
+	for _, base := range bases[:2] { // another import changes nothing
 		out, err := run(t, "import", file, "--server", base)
 		require.NoError(t, err, out)
 	}
@@ -84,12 +77,11 @@ func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 		}
 	}
 	c.nodes[2].terminate(t)
-	c.requireLevel(t, 2, engine.LevelSummaries)
+	c.requireFloor(t, 2)
 }
 
-// TestReleasedClusterWithDownsamplingRule checks that upgraded nodes postpone downsampling while a node is
-// below the feature level for irregular series, that they can be rolled back meanwhile, and that they keep
-// irregular series raw afterwards. TestFrozenDownsamplingRule covers the hold after an upgrade.
+// TestReleasedClusterWithDownsamplingRule checks that upgraded nodes downsample while a node is held below the
+// feature level for irregular series, that all replicas keep irregular series raw, and that a node can then be rolled back.
 //
 //tier:released
 func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
@@ -103,7 +95,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 
 	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
 	c.more = func(string) []string { return []string{"--shards=1", "--config", config} }
-	c.holdReleased(engine.LevelVerified - 1)
+	c.holdReleased(8)
 	c.place(t)
 	c.form(t)
 	change := func(i int, to string) {
@@ -126,12 +118,6 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	change(1, program)
 	change(0, program) // the preferred leader of the shard
 	strand(t, "import", file, "--server", c.nodes[0].base)
-	awaitLog("downsampling is postponed")
-	require.Equal(t, meterSeries, rawSeries("regular"), "series that wait for the upgrade")
-	change(1, *latest)
-	checkTotals("after the rollback")
-	change(1, program)
-	change(2, program)
 	awaitMaintenance(t, "downsampling", func() bool {
 		// The held release has postponed the rule, so the imported samples can require a confirmation.
 		_, _ = run(t, "retention", "confirm", "--server", c.nodes[0].base, "--yes")
@@ -139,11 +125,17 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 		return rawSeries("regular") == 0
 	})
 	require.Equal(t, meterSeries, rawSeries("irregular"), "irregular series that stay raw")
+	checkTotals("after the downsampling")
+	c.sameHashes(t)
+
+	change(1, *latest)
+	checkTotals("after the rollback")
+	change(2, program)
 	checkTotals("after the upgrade")
 	c.sameHashes(t)
 
 	c.nodes[2].terminate(t)
-	c.requireLevel(t, 2, engine.LevelVerified)
+	c.requireFloor(t, 2)
 }
 
 // The size of meterHistory.

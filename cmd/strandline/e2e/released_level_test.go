@@ -2,11 +2,9 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -87,23 +85,16 @@ func writeJittered(t *testing.T, base string, n int, end time.Time) {
 	})
 }
 
-// TestReleasedClusterWithHistograms upgrades a cluster under a load of native histograms and of scrapes with jitter. It can be
-// rolled back until its feature level is raised explicitly.
+// TestReleasedClusterWithHistograms upgrades a cluster under a load of native histograms and of scrapes with jitter. The released
+// nodes are held below the feature levels of both, and the cluster can be rolled back nevertheless.
 //
 //tier:released
 func TestReleasedClusterWithHistograms(t *testing.T) {
 	t.Parallel()
 	needRelease(t, *latest)
 	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
-	held := "n3"
-	c.more = func(name string) []string {
-		if name == held && c.programs[name[1]-'1'] == program {
-			return []string{"--shards=2", "--flush-interval=1s", "--max-feature-level=3"}
-		}
-		return []string{"--shards=2", "--flush-interval=1s"}
-	}
-	c.holdReleased(engine.LevelHistograms - 1)
-	c.holdUpgrades(t)
+	c.more = func(string) []string { return []string{"--shards=2", "--flush-interval=1s"} }
+	c.holdReleased(3)
 	c.place(t)
 	c.form(t)
 	l := &histogramLoad{first: time.Now().Add(-time.Hour).Truncate(time.Second)}
@@ -124,43 +115,13 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 		writeJittered(t, c.nodes[i].base, jittered, l.first)
 		jittered++
 	}
-	logged := func(text string) {
-		t.Helper()
-		awaitMaintenance(t, text, func() bool { return strings.Contains(string(c.nodes[0].wrote()), text) })
-	}
 	l.more(t)
-	change(0, program)
-	change(1, program)
-	change(2, program)
-	logged("feature level 4 is postponed until")
-	out, err := run(t, "feature-level", "raise", "4", "--server", c.nodes[0].base)
-	require.Error(t, err)
-	require.Contains(t, out, "max-feature-level holds node n3 at level 3")
-	for _, to := range []string{*latest, program} {
+	for _, to := range []string{program, *latest, program} {
 		for i := range c.nodes {
 			change(i, to)
 		}
 	}
-	held = ""
-	change(2, program)
-	require.Contains(t, strand(t, "cluster", "status", "--server", c.nodes[0].base), "only an explicit action raises the level above 3")
-	raise := func(level int) {
-		t.Helper()
-		strand(t, "feature-level", "raise", fmt.Sprint(level), "--server", c.nodes[0].base)
-		await(t, fmt.Sprint("feature level ", level), func() error {
-			for _, name := range []string{"n1", "n2", "n3"} {
-				b, err := os.ReadFile(filepath.Join(c.dir, name, "FORMAT"))
-				if err != nil || !strings.Contains(string(b), fmt.Sprintf(`"version":%d,`, level+1)) {
-					return errors.Join(err, fmt.Errorf("%s: %s", name, b))
-				}
-			}
-			return nil
-		})
-	}
-	raise(engine.LevelHistograms)
-	change(1, program)
-	raise(engine.LevelDenseBlocks)
-	change(0, program)
+	require.Contains(t, strand(t, "cluster", "status", "--server", c.nodes[0].base), "uses feature level 12")
 	l.more(t)
 	cancel()
 	writer.Wait()
@@ -184,5 +145,24 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 	require.Len(t, seriesOf(t, reference.base, "query", raw), jitteredSeries*jittered)
 	require.Equal(t, seriesOf(t, reference.base, "query", raw), seriesOf(t, bases[0], "query", raw))
 	c.nodes[2].terminate(t)
-	c.requireLevel(t, 2, engine.LevelDenseBlocks)
+	c.requireFloor(t, 2)
+}
+
+// TestReleasedFounderKeepsOldLabels bootstraps a cluster together with a release that does not store the InfluxDB bucket. The
+// new nodes must not store it either, and must raise the feature level of the released node.
+//
+//tier:released
+func TestReleasedFounderKeepsOldLabels(t *testing.T) {
+	t.Parallel()
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *latest}, more: func(string) []string { return []string{"--shards=1"} }}
+	c.place(t)
+	c.form(t)
+
+	rulerClient{t: t, s: c.nodes[0]}.send(http.StatusNoContent, "POST", "/api/v2/write?bucket=production", "orders value=500")
+	series := seriesOf(t, c.nodes[0].base, "query", url.Values{"query": {`{__name__=~"orders.*"}`}, "consistency": {"linearizable"}})
+	require.Len(t, series, 1)
+	require.NotContains(t, series[0], "production")
+
+	awaitMaintenance(t, "the feature level of n3", func() bool { return formatVersionOf(t, filepath.Join(c.dir, "n3"))-1 == engine.LevelFloor })
 }

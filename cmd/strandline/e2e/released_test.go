@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -113,24 +112,8 @@ func (c *trio) replaceAll(t *testing.T, binary string) {
 	c.form(t)
 }
 
-// holdUpgrades makes each upgrade from the latest release start a hold of the feature level. Otherwise, it starts none, because
-// the owner file records the same maximum level, regardless of holdReleased. Call it after setting c.more.
-func (c *trio) holdUpgrades(t *testing.T) {
-	more := c.more
-	previous := map[string]string{} // the last program of each node
-	c.more = func(name string) []string {
-		if i := int(name[1] - '1'); i < len(c.programs) {
-			if previous[name] == *latest && c.programs[i] == program {
-				require.NoError(t, os.Remove(filepath.Join(c.dir, name, "STRANDLINE.OWNER")))
-			}
-			previous[name] = c.programs[i]
-		}
-		return more(name)
-	}
-}
-
-// holdReleased makes the nodes of the latest release support only a feature level, like a release that lacks the
-// higher ones. Call it after setting c.more.
+// holdReleased sets max-feature-level on the nodes of the latest release. The other nodes use engine.LevelFloor regardless.
+// Call it after setting c.more.
 func (c *trio) holdReleased(level int) {
 	more := c.more
 	c.more = func(name string) []string {
@@ -153,15 +136,15 @@ func rulesFile(t *testing.T) string {
 	return file
 }
 
-// requireLevel checks that a node has recorded a feature level, so that a release without that level rejects its data directory.
-func (c *trio) requireLevel(t *testing.T, i, level int) {
+// requireFloor checks that releases without engine.LevelFloor reject the data directory of a node.
+func (c *trio) requireFloor(t *testing.T, i int) {
 	t.Helper()
 	name := fmt.Sprint("n", i+1)
-	require.GreaterOrEqual(t, formatVersionOf(t, filepath.Join(c.dir, name))-1, level, "the feature level of %s", name)
+	require.Equal(t, engine.LevelFloor, formatVersionOf(t, filepath.Join(c.dir, name))-1, "the feature level of %s", name)
 }
 
-// TestReleasedClusterWithRules checks that retention rules wait for a node below their feature level,
-// and that the other nodes can be rolled back until then.
+// TestReleasedClusterWithRules checks that retention rules apply while a node is held below their feature level,
+// and that the other nodes can still be rolled back.
 //
 //tier:released
 func TestReleasedClusterWithRules(t *testing.T) {
@@ -175,7 +158,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	c.more = func(string) []string {
 		return []string{"--config", file}
 	}
-	c.holdReleased(engine.LevelRules - 1)
+	c.holdReleased(2)
 	c.place(t)
 	c.form(t)
 	change := func(i int, to string) {
@@ -198,9 +181,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	for _, n := range c.nodes {
 		n.signal(syscall.SIGHUP)
 	}
-	awaitMaintenance(t, "the warning about n3", func() bool {
-		return strings.Contains(string(c.nodes[0].wrote())+string(c.nodes[1].wrote()), "holds node n3 at level 2")
-	})
+	awaitMaintenance(t, "the rules", func() bool { return metric(t, c.nodes[0], "strandline_retention_rules_pending") == "0" })
 	change(0, *latest)
 	l.check(t, c.nodes[0].base, now, now+1)
 	change(0, program)
@@ -211,7 +192,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	}
 	c.sameHashes(t)
 	c.nodes[2].terminate(t)
-	c.requireLevel(t, 2, engine.LevelRules)
+	c.requireFloor(t, 2)
 }
 
 // TestReleasedClusterWithLongerRetention lowers the cutoff while one replica runs the released version. That

@@ -10,8 +10,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/engine"
 )
 
 // postGroup saves a group that records a series of the same name every second.
@@ -39,7 +37,7 @@ func storeGroup(t *testing.T, base, name string) {
 func TestRuleSavedDuringLeaderChange(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, spreadFlags(t))
-	storeGroup(t, c.nodes[0].base, "first") // raises the feature level, which requires all nodes
+	storeGroup(t, c.nodes[0].base, "first")
 	leader := c.awaitEvaluator(t)
 	c.nodes[leader].kill(t)
 	others := otherNodes(leader)
@@ -64,36 +62,6 @@ func TestRuleSavedDuringLeaderChange(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, map[string]float64{"map[]": 1800}, count)
 	}
-}
-
-// TestReleasedRuler checks that rules cannot be stored while a node is below their feature level, even if that node is down.
-//
-//tier:released
-func TestReleasedRuler(t *testing.T) {
-	t.Parallel()
-	needRelease(t, *latest)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, program, program}, more: spreadFlags(t)}
-	c.holdReleased(engine.LevelDrops - 1)
-	c.place(t)
-	c.form(t)
-	awaitRejection := func(reason string) {
-		await(t, reason, func() error {
-			status, body := postGroup(t, c.nodes[1].base, "stored")
-			require.Equal(t, http.StatusServiceUnavailable, status, body)
-			if !strings.Contains(body, reason) {
-				return errors.New(body)
-			}
-			return nil
-		})
-	}
-	awaitRejection("holds node n1 at level 7")
-	_, body := callAPI(t, c.nodes[1], "PUT slo/a", `{"target":99,"good":"a","total":"b"}`)
-	require.Contains(t, body, "holds node n1 at level 7")
-	c.nodes[0].terminate(t)
-	awaitRejection("node n1 must confirm")
-	c.programs[0] = program
-	c.launch(t, 0)
-	storeGroup(t, c.nodes[1].base, "stored")
 }
 
 // worstRuleGroups covers the validation of a group, which each node repeats.

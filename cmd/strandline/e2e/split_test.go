@@ -269,42 +269,20 @@ func TestSplitThenAddNode(t *testing.T) {
 	}
 }
 
-// TestReleasedRejectsSplit checks that a node below the feature level of splits prevents them, and that a split
-// records that level in the data directory.
+// TestReleasedSplit splits shards while a node is held at the feature level of splits, and then rolls back another.
 //
 //tier:released
-func TestReleasedRejectsSplit(t *testing.T) {
+func TestReleasedSplit(t *testing.T) {
 	t.Parallel()
 	needRelease(t, *latest)
 	c := &trio{dir: t.TempDir(), programs: [3]string{2: *latest}, more: func(string) []string { return []string{"--shards=2"} }}
-	c.holdReleased(engine.LevelSplits - 1)
+	c.holdReleased(6)
 	c.place(t)
 	c.form(t)
 	load := startSplitLoad(t, c.addrs[:]...)
-	restart := func(i int, binary string) {
-		c.nodes[i].terminate(t)
-		c.programs[i] = binary
-		c.launch(t, i)
-	}
-	out, err := clusterCommand(t, c.nodes[0], "split", "--yes")
-	require.Error(t, err)
-	require.Contains(t, out, "holds node n3 at level 5")
-	for _, binary := range []string{*latest, program} { // the rejected request must not prevent a rollback
-		restart(0, binary)
-		c.await(t, 0)
-	}
-	awaitShards(t, c.nodes[0], 2)
-
-	restart(2, program)
-	c.await(t, 2)
 	awaitSplit(t, startSplit(t, c.nodes[0]), 4)
-	load.verify(t, 4, c.nodes[:]...)
-	c.nodes[2].terminate(t)
-	c.requireLevel(t, 2, engine.LevelSplits)
 
-	dir := t.TempDir()
-	s := serve(t, dir, "--shards=1")
-	awaitSplit(t, startSplit(t, s), 2)
-	s.terminate(t)
-	require.GreaterOrEqual(t, formatVersionOf(t, dir)-1, engine.LevelSplits)
+	c.programs[0] = *latest
+	c.restart(t, 0)
+	load.verify(t, 4, c.nodes[:]...)
 }

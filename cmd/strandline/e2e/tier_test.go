@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/objstore/s3test"
 )
 
@@ -179,7 +178,7 @@ func TestTierCluster(t *testing.T) {
 	}
 }
 
-// TestReleasedClusterWithTier checks that the tier waits for a node below its feature level.
+// TestReleasedClusterWithTier checks that a node that is held below the feature level of the tier reads its objects.
 //
 //tier:released
 func TestReleasedClusterWithTier(t *testing.T) {
@@ -188,17 +187,10 @@ func TestReleasedClusterWithTier(t *testing.T) {
 	x := newTiered(t, s3test.Versitygw)
 	x.programs = [3]string{program, program, *latest}
 	x.more = func(string) []string { return append(tierFlags("60d"), "--shards=6") }
-	x.holdReleased(engine.LevelObjects - 1)
+	x.holdReleased(4)
 	x.form(t)
 	x.addWindow(x.nodes[0])
-	await(t, "the warning about n3", func() error {
-		for _, n := range x.nodes[:2] {
-			if text, err := get(t.Context(), n.base+"/api/v1/status/capacity"); err == nil && strings.Contains(text, "holds node n3 at level 4") {
-				return nil
-			}
-		}
-		return fmt.Errorf("no node reports it\n%s", x.nodes[0].tail())
-	})
+	awaitMaintenance(t, "the tier", func() bool { return metric(t, x.nodes[2], "strandline_object_tier_blocks") != "0" })
 	x.check(x.nodes[2])
 	x.nodes[2].terminate(t)
 	x.programs[2] = program

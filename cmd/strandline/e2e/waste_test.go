@@ -12,8 +12,6 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/engine"
 )
 
 // costReport is the response of status/metric_costs, and a part of that of status/metric_usage.
@@ -160,34 +158,17 @@ func TestUsageAndDropsInCluster(t *testing.T) {
 	require.False(t, dropsSample(t, c.nodes[2], junk))
 }
 
-// TestReleasedRejectsDrops checks that a node below the feature level of drops prevents them.
+// TestReleasedDrops checks that a node that is held below the feature level of drops applies them.
 //
 //tier:released
-func TestReleasedRejectsDrops(t *testing.T) {
+func TestReleasedDrops(t *testing.T) {
 	t.Parallel()
 	needRelease(t, *latest)
 	c := &trio{dir: t.TempDir(), programs: [3]string{2: *latest}, more: func(string) []string { return []string{"--shards=2"} }}
-	c.holdReleased(engine.LevelDrops - 1)
+	c.holdReleased(7)
 	c.place(t)
 	c.form(t)
-	restart := func(i int, binary string) {
-		c.nodes[i].terminate(t)
-		c.programs[i] = binary
-		c.launch(t, i)
-	}
 	require.False(t, dropsSample(t, c.nodes[0], "junk"))
-	res, text := callAPI(t, c.nodes[0], "POST admin/drops?metric=junk", "")
-	require.Equal(t, http.StatusServiceUnavailable, res.StatusCode)
-	require.Contains(t, text, "nothing was dropped")
-	require.Contains(t, text, "holds node n3 at level 7")
-	require.False(t, dropsSample(t, c.nodes[0], "junk"))
-	restart(0, *latest) // Neither the rejected drop nor the saved usage prevents a rollback.
-	c.await(t, 0)
-
-	for _, i := range []int{0, 2} {
-		restart(i, program)
-		c.await(t, i)
-	}
 	await(t, "the drop", func() error {
 		if res, text := callAPI(t, c.nodes[0], "POST admin/drops?metric=junk", ""); res.StatusCode != http.StatusOK {
 			return fmt.Errorf("%d: %s", res.StatusCode, text)
@@ -195,8 +176,6 @@ func TestReleasedRejectsDrops(t *testing.T) {
 		return nil
 	})
 	awaitDropped(t, true, "junk", c.nodes[:]...)
-	c.nodes[2].terminate(t)
-	c.requireLevel(t, 2, engine.LevelDrops)
 }
 
 // TestPageDropsUnusedMetric finds the most expensive unused metric, drops it and undoes that, in six actions.

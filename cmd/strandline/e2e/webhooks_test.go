@@ -20,8 +20,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/engine"
-
 	"github.com/strandline-db/strandline/server/webhook"
 )
 
@@ -112,10 +110,6 @@ func startWebhookCluster(t *testing.T, binary string) (*trio, func(token string,
 	}
 	write(t, config, text)
 	c := &trio{dir: t.TempDir(), programs: [3]string{binary, binary, binary}, more: func(string) []string { return []string{"--config", config} }}
-	if binary == *latest {
-		c.holdReleased(engine.LevelWebhooksAndTemporality - 1)
-		c.holdUpgrades(t)
-	}
 	c.place(t)
 	c.form(t)
 	return c, func(token string, node int) rulerClient { return rulerClient{t: t, s: c.nodes[node], token: token} }
@@ -174,7 +168,7 @@ func TestRuleWebhookInCluster(t *testing.T) {
 }
 
 // TestReleasedWebhooks upgrades a cluster with firing subscriptions, rolls it back, and upgrades it again. A notification is
-// queued during each restart. A rule's webhook raises the feature level, so it is accepted only at the end.
+// queued during each restart.
 //
 //tier:released
 func TestReleasedWebhooks(t *testing.T) {
@@ -219,14 +213,6 @@ func TestReleasedWebhooks(t *testing.T) {
 	}
 
 	restart(0, program)
-	await(t, "the rejection of a rule's webhook", func() error {
-		status, body := as("shop", 0).sendOnce("POST", "/config/v1/rules/ns", r.rule())
-		require.Equal(t, http.StatusServiceUnavailable, status, body)
-		if !strings.Contains(body, "at level 9") {
-			return fmt.Errorf("got %s", body)
-		}
-		return nil
-	})
 	restart(1, program)
 	restart(2, program)
 	r.await("large", 600, 0)

@@ -30,9 +30,10 @@ type formatFile struct {
 
 const (
 	MaxShards = 1024
-	// LevelSplits and LevelNewest equal the feature levels in package engine.
-	LevelSplits, LevelNewest = 6, 12
-	formatVersion            = 1 // at feature level 0
+	// LevelFloor is the feature level that every write requires, and LevelNewest the highest that this binary supports.
+	LevelFloor    = 12
+	LevelNewest   = 12
+	formatVersion = 1 // at feature level 0
 )
 
 // HashVersion identifies how series are assigned to shards: by all labels, or by all except the replica

@@ -46,7 +46,7 @@ func benchApply(b *testing.B, feeds int) {
 		defer s.Close()
 		shards[i] = s
 	}
-	f := New(shards)
+	f := New(func() []*shard.Shard { return shards })
 	defer f.Close()
 	var open []*Feed
 	for i := range feeds {

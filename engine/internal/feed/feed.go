@@ -21,11 +21,8 @@ type Feeds struct {
 	}
 }
 
-// New returns a set of feeds over shards, without any.
-func New(shards []*shard.Shard) *Feeds { return NewGrowing(func() []*shard.Shard { return shards }) }
-
-// NewGrowing is like New for a list of shards that splits extend. shards must be safe for concurrent use.
-func NewGrowing(shards func() []*shard.Shard) *Feeds {
+// New returns an empty set of feeds over a list of shards that splits extend. shards must be safe for concurrent use.
+func New(shards func() []*shard.Shard) *Feeds {
 	f := &Feeds{shards: shards}
 	f.mu.open = map[*Feed]struct{}{}
 	return f

@@ -60,18 +60,6 @@ func (m *Store) DeclaresDeltas(metric string) bool {
 	return found
 }
 
-// DeclaresAnyDeltas reports whether DeclaresDeltas is true for some metric.
-func (m *Store) DeclaresAnyDeltas() bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	for name := range m.mu.metadata {
-		if temporality.IsDeltaKey(name) {
-			return true
-		}
-	}
-	return false
-}
-
 func isDelta(md model.Metadata) bool { return md.Type == temporality.DeltaType && md.Metric != "" }
 
 func isUntyped(md model.Metadata) bool {

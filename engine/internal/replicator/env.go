@@ -48,7 +48,6 @@ type Env struct {
 	ChangeUrgently func(context.Context, *model.RecordChange) error // also in read-only mode
 	ReadOnly       func() bool
 	Failed         func() bool
-	HoldsLevel     func() bool   // earlier releases must be able to read the backup
 	Member         func() Member // nil on a standalone server
 
 	// These are called only after Start.

@@ -50,8 +50,8 @@ func newFakeNode(t *testing.T) *fakeNode {
 	n.r = New(&Env{Store: n.store, BackupKeep: time.Hour, MemoryBytes: 2 * MaxKeptBytes, FS: fsys, Clock: clock.Real{}, Logger: slog.New(slog.DiscardHandler),
 		Shards: n, Records: n, WAL: log, DirID: n.DirID, PairLabel: n.PairLabel, Flush: n.Flush, PauseWrites: n.PauseWrites,
 		Change: n.Change, ChangeUrgently: n.Change, ReadOnly: n.ReadOnly, Failed: n.Failed, Member: n.Member,
-		HoldsLevel: func() bool { return false },
-		Leads:      n.Leads, Time: n.Time, Staleness: n.Staleness, Uses: n.Uses}, false)
+
+		Leads: n.Leads, Time: n.Time, Staleness: n.Staleness, Uses: n.Uses}, false)
 	n.r.Shipper.noteRecovered()
 	return n
 }

@@ -46,7 +46,7 @@ type objectState struct {
 	// Emptied is set for ReasonMissing until an audit finds the MountMarker. Releases without that file never set it.
 	Emptied bool `json:"emptied,omitempty"`
 	// MixedAt is when a node last found that a release without increments had written the record, which removes this
-	// field. A node with Env.HoldsLevel renews it too. It is in Unix milliseconds, or neverMixed.
+	// field. It is in Unix milliseconds, or neverMixed.
 	MixedAt int64 `json:"mixedAt,omitempty"`
 
 	segmentCounts
@@ -370,7 +370,7 @@ func (o *Owner) tryClaim(ctx context.Context, fn func(*objectState)) (*objectSta
 	key := bucket.Key{Store: s.Store, Kind: bucket.KindClaim, ID: o.session}
 	s, err = o.update(ctx, s.Store, func(s *objectState) error {
 		key.Seq = o.nextClaim(s, last)
-		if s.MixedAt == 0 || o.env.HoldsLevel() {
+		if s.MixedAt == 0 {
 			s.MixedAt = bucket.Millis(o.env.Clock.Now())
 		}
 		fn(s)

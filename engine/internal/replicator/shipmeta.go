@@ -104,9 +104,9 @@ func (l *Shipper) putMeta(ctx context.Context, state *objectState, full *bucket.
 }
 
 // allowsIncrement reports whether the next Meta may be an increment of base. The audits and garbage collection of
-// earlier releases do not support increments, so a cluster must have no such node, and none that may be rolled back.
+// earlier releases do not support increments, so a cluster must have no such node.
 func (l *Shipper) allowsIncrement(state *objectState, base *metaBase) bool {
-	if l.env.HoldsLevel() || base == nil || base.Bytes < minBaseBytes || l.distance(base.Key.Time) >= maxBaseAge {
+	if base == nil || base.Bytes < minBaseBytes || l.distance(base.Key.Time) >= maxBaseAge {
 		return false
 	}
 	return !l.env.Replicated || l.distance(state.MixedAt) >= upgradeWait

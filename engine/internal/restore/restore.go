@@ -182,10 +182,7 @@ func (r *attempt) prepare(ctx context.Context, c *catalog.Catalog) (err error) {
 	if late && !r.opts.AllowMissing {
 		return r.refuse(c, ErrEarlierRelease)
 	}
-	level := 0
-	if r.plan.Layout.Shards > r.plan.Layout.Base {
-		level = datadir.LevelSplits
-	}
+	level := datadir.LevelFloor // Replaying the log writes blocks.
 	r.shards = r.dest.Shards(len(r.plan.Shards))
 	r.downloads = map[bucket.Key]catalog.Ref{}
 	for i, p := range r.plan.Shards {

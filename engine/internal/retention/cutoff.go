@@ -108,7 +108,7 @@ func (m *Manager) RetainedBytes() int64 { return totalBytes(m.retainedBlocks()) 
 
 // retain returns the operation that reduces a shard to the kept range, or nil if none is due. It also returns
 // the range that remains after the operation.
-func (m *Manager) retain(ctx context.Context, p *Policy, i int, kept span, now time.Time) ([]byte, span) {
+func (m *Manager) retain(p *Policy, i int, kept span, now time.Time) ([]byte, span) {
 	s := m.env.Shards.All()[i]
 	cut, longest := s.Stats().Cut, p.Longest()
 	remains := span{kept.minT, math.MaxInt64}
@@ -117,20 +117,13 @@ func (m *Manager) retain(ctx context.Context, p *Policy, i int, kept span, now t
 	lost := cut > m.env.Ages.Latest().Add(cutoffMargin).UnixMilli() ||
 		m.env.Ages.Rewound() && longest > 0 && cut > kept.minT+slackOf(longest).Milliseconds()
 	ahead := m.env.Ages.Trusted() && slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.MaxT > kept.maxT })
-	if lost || ahead {
-		err := m.env.RequireLowerCutLevel(ctx)
-		switch {
-		case err != nil && lost:
-			log.Warn("the retention cutoff is later than the current time allows and cannot be lowered yet; samples before it are rejected as too old", "cut", utc(cut), "err", err)
-		case err != nil:
-			log.Warn("the blocks exceed retention-bytes, but samples far in the future cannot be deleted yet", "err", err)
-		case lost:
-			log.Warn("the retention cutoff is later than the current time allows; lowering it", "cut", utc(cut), "to", utc(kept.minT))
-			return shard.AppendKeepOp(nil, kept.minT, math.MaxInt64), remains
-		default:
-			log.Warn("deleting samples far in the future because the blocks exceed retention-bytes", "from", utc(kept.maxT+1))
-			return shard.AppendKeepOp(nil, max(cut, kept.minT), kept.maxT), kept
-		}
+	if lost {
+		log.Warn("the retention cutoff is later than the current time allows; lowering it", "cut", utc(cut), "to", utc(kept.minT))
+		return shard.AppendKeepOp(nil, kept.minT, math.MaxInt64), remains
+	}
+	if ahead {
+		log.Warn("deleting samples far in the future because the blocks exceed retention-bytes", "from", utc(kept.maxT+1))
+		return shard.AppendKeepOp(nil, max(cut, kept.minT), kept.maxT), kept
 	}
 	if kept.minT > cut {
 		return shard.AppendCutOp(nil, kept.minT), remains
@@ -140,20 +133,16 @@ func (m *Manager) retain(ctx context.Context, p *Policy, i int, kept span, now t
 
 // lowerCutoffOp returns the operation that lets shard i accept writes within a retention that has become
 // longer, or nil. The operation keeps expired samples hidden, even if they are still on disk.
-func (m *Manager) lowerCutoffOp(ctx context.Context, p *Policy, i int, kept span) []byte {
+func (m *Manager) lowerCutoffOp(p *Policy, i int, kept span) []byte {
 	// The margin and the latest time keep a leader whose clock is slow or distrusted from lowering the cutoff.
 	cut := m.env.Shards.All()[i].Stats().Cut
 	if cut <= kept.minT || p.Longest() > 0 && cut <= m.env.Ages.Latest().Add(cutoffMargin-p.Longest()).UnixMilli() {
 		return nil
 	}
-	if p.fallback < 0 && m.Settings().Retention >= 0 { // it may only be inferred, which must not raise the feature level
+	if p.fallback < 0 && m.Settings().Retention >= 0 { // it may only be inferred
 		return nil
 	}
 	if m.nearLimit(p.bytes) { // older samples would be the first to be deleted
-		return nil
-	}
-	if err := m.env.RequireLowerCutLevel(ctx); err != nil {
-		m.env.Logger.Warn("the retention cutoff cannot be lowered yet; samples before it are rejected as too old", "shard", i, "cut", utc(cut), "err", err)
 		return nil
 	}
 	m.env.Logger.Info("lowering the retention cutoff to accept older samples", "shard", i, "cut", utc(cut), "retention", formatKeep(p.Longest()))
@@ -185,7 +174,7 @@ func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample ma
 	}
 	expire = map[int][]byte{}
 	if m.writable() {
-		downsample = m.downsampleOps(ctx, p, now)
+		downsample = m.downsampleOps(p, now)
 	}
 	for i, s := range m.env.Shards.All() {
 		if !m.env.Leads(i) {
@@ -193,14 +182,14 @@ func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample ma
 		}
 		op, remains, applied := rules[i], span{kept.minT, math.MaxInt64}, p // a rule operation sets the cutoff too
 		if op == nil {
-			op, remains = m.retain(ctx, p, i, kept, now)
+			op, remains = m.retain(p, i, kept, now)
 			applied = newPolicy(p.Longest(), nil, p.bytes)
 		}
 		if op != nil {
 			expire[i] = op
 			deleted.addExpired(ctx, i, applied.hourly(now), remains)
 		} else if !withheld {
-			expire[i] = m.lowerCutoffOp(ctx, p, i, kept)
+			expire[i] = m.lowerCutoffOp(p, i, kept)
 		}
 		if downsample[i] != nil {
 			deleted.addDownsampled(ctx, i, s.RoundDownsampling(now, p.DownsamplingAt(now), m.env.Shards.DedupLabel()))

@@ -125,8 +125,6 @@ type Report struct {
 	// New reports that the node started empty, and knows of no member that did not. It is false if the
 	// default retention would delete samples that the node has accepted since.
 	New bool `json:"new,omitempty"`
-	// Deprecated: Only older versions set Unmatched. Use Effect.Matched to find rules that apply to no series.
-	Unmatched []int `json:"unmatched,omitempty"`
 	// FitsIn is the suspended size limit if the node's blocks are within it, and otherwise 0. See SuspendedKey.
 	FitsIn int64 `json:"fitsIn,omitempty"`
 	// Bytes is the size of the node's blocks that counted against the size limit at its last maintenance run.

@@ -31,7 +31,7 @@ func (p *Policy) DownsamplingAt(now time.Time) shard.Cutoffs {
 
 // downsampleOps returns the downsamplings that are due, by shard. They wait until every node can verify the
 // estimates, because the earlier versions of the operation permanently bias irregular series.
-func (m *Manager) downsampleOps(ctx context.Context, p *Policy, now time.Time) map[int][]byte {
+func (m *Manager) downsampleOps(p *Policy, now time.Time) map[int][]byte {
 	ops := map[int][]byte{}
 	for i, s := range m.env.Shards.All() {
 		if !m.env.Leads(i) {
@@ -41,13 +41,6 @@ func (m *Manager) downsampleOps(ctx context.Context, p *Policy, now time.Time) m
 			shard.SetVerified(op)
 			ops[i] = op
 		}
-	}
-	if len(ops) == 0 {
-		return nil
-	}
-	if err := m.env.RequireDownsamplingLevel(ctx); err != nil {
-		m.env.Logger.Warn("downsampling is postponed until the feature level can be raised; the raw samples are kept", "err", err)
-		return nil
 	}
 	return ops
 }

@@ -41,9 +41,6 @@ type Env struct {
 	Leads func(shard int) bool
 	Time  func(ctx context.Context, now time.Time) time.Time // the cluster's time at a local clock reading
 	Peers func() Peers                                       // nil if there are no other members
-
-	// These require the feature levels of the operations.
-	RequireLowerCutLevel, RequireRulesLevel, RequireDownsamplingLevel func(context.Context) error
 }
 
 // Shards are the local replicas.

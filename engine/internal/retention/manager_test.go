@@ -42,8 +42,6 @@ func classLabels(s string) labels.Labels { return labels.FromStrings("__name__",
 
 func never() bool { return false }
 
-func anyLevel(context.Context) error { return nil }
-
 // fakeNode is a standalone node with one empty shard, and records in memory.
 type fakeNode struct {
 	model.Reader // not used without samples or rules
@@ -80,7 +78,7 @@ func newFakeEnv(t *testing.T) (*Env, *shard.Shard) {
 	n := &fakeNode{shard: s, records: map[string]model.Record{}}
 	env := &Env{Clock: clock.NewManual(start), Ages: timing.NewAgeClock(nil, start), Logger: slog.New(slog.DiscardHandler),
 		Shards: n, Records: n, Holds: n.Holds, LocalReader: n.LocalReader, ChangeUrgently: n.ChangeUrgently, Leads: n.Leads, Time: n.Time, Peers: n.Peers,
-		ReadOnly: never, Failed: never, BackupKeepUnknown: never, RequireLowerCutLevel: anyLevel, RequireRulesLevel: anyLevel, RequireDownsamplingLevel: anyLevel}
+		ReadOnly: never, Failed: never, BackupKeepUnknown: never}
 	return env, s
 }
 

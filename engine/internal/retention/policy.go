@@ -137,13 +137,6 @@ func (m *Manager) ruleOps(ctx context.Context, p *Policy, now time.Time, cut int
 			ops[i] = op
 		}
 	}
-	if len(ops) == 0 {
-		return nil
-	}
-	if err := m.env.RequireRulesLevel(ctx); err != nil {
-		m.env.Logger.Warn("the retention rules cannot be applied yet; all series are kept for the longest configured retention", "err", err)
-		return nil
-	}
 	return ops
 }
 

@@ -34,13 +34,14 @@ type Options struct {
 
 // Set is the shards of a data directory.
 type Set struct {
-	// Base is model.Layout.Base, and PairLabel the label that the placement of series ignores. Stored is the
-	// number of shards until they are open. All three may be changed only before the Set is used concurrently.
-	Base, Stored int
-	PairLabel    string
+	// PairLabel is the label that the placement of series ignores. Stored is the number of shards until they are open.
+	// Both may be changed only before the Set is used concurrently.
+	Stored    int
+	PairLabel string
 
 	opts   Options
 	list   atomic.Pointer[[]*shard.Shard]
+	base   atomic.Int32
 	level  atomic.Int32
 	mu     timing.Mutex // held to change FORMAT
 	closed bool         // guarded by mu
@@ -57,10 +58,15 @@ func (s *Set) Load() error {
 		return err
 	}
 	if f == nil {
-		s.Base, s.PairLabel = s.Stored, o.PairLabel
-		return s.WriteFormat(s.Layout(), 0)
+		s.SetBase(s.Stored)
+		s.PairLabel = o.PairLabel
+		s.level.Store(datadir.LevelFloor)
+		return s.WriteFormat(s.Layout(), s.Level())
 	}
-	s.Stored, s.Base, s.PairLabel = f.Layout.Shards, f.Layout.Base, f.PairLabel
+
+	s.Stored = f.Layout.Shards
+	s.SetBase(f.Layout.Base)
+	s.PairLabel = f.PairLabel
 	s.level.Store(int32(f.Level))
 	if o.MaxLevel != nil && *o.MaxLevel < f.Level {
 		o.Logger.Warn("the data directory is already above max-feature-level; the level cannot be lowered, but will not be raised further",
@@ -89,11 +95,17 @@ func (s *Set) All() []*shard.Shard {
 // Publish replaces the result of All. Close closes the shards.
 func (s *Set) Publish(list []*shard.Shard) { s.list.Store(&list) }
 
+// Base returns model.Layout.Base.
+func (s *Set) Base() int { return int(s.base.Load()) }
+
+// SetBase changes the result of Base, but not the FORMAT file.
+func (s *Set) SetBase(count int) { s.base.Store(int32(count)) }
+
 // Layout returns the current assignment of series to shards.
 func (s *Set) Layout() model.Layout { return s.LayoutOf(cmp.Or(len(s.All()), s.Stored)) }
 
 // LayoutOf returns the layout with a number of shards.
-func (s *Set) LayoutOf(shards int) model.Layout { return model.Layout{Base: s.Base, Shards: shards} }
+func (s *Set) LayoutOf(shards int) model.Layout { return model.Layout{Base: s.Base(), Shards: shards} }
 
 // Place returns the shard of the series with a key and its HashKey. The series of an HA pair are in one
 // shard, so that the shard can deduplicate them.
@@ -136,7 +148,7 @@ func (s *Set) LowerBase(count int, remove func(*shard.Shard) error) error {
 	}
 
 	all := s.All()
-	s.Base = count
+	s.SetBase(count)
 	s.Publish(slices.Clone(all[:count]))
 
 	// After a crash before FORMAT is written, the next start creates the missing shards again.
@@ -169,11 +181,9 @@ func (s *Set) grow(count int, asBase bool) error {
 		return nil
 	}
 	_ = s.opts.ClaimSpace(0) // the writes below report their own errors
-	level := s.Level()
+	level := max(s.Level(), datadir.LevelFloor)
 	if asBase {
-		s.Base = count
-	} else {
-		level = max(level, datadir.LevelSplits)
+		s.SetBase(count)
 	}
 	if err := s.WriteFormat(s.LayoutOf(count), level); err != nil {
 		return s.opts.Stop(err)
@@ -190,6 +200,9 @@ func (s *Set) grow(count int, asBase bool) error {
 // Level returns the feature level that a binary must support to open the directory.
 func (s *Set) Level() int { return int(s.level.Load()) }
 
+// AssumeNewestLevel sets the level of a directory whose FORMAT file is unusable, so that RaiseLevel does not replace the file.
+func (s *Set) AssumeNewestLevel() { s.level.Store(datadir.LevelNewest) }
+
 // MaxLevel returns the highest level that the binary and Options.MaxLevel allow.
 func (s *Set) MaxLevel() int {
 	if s.opts.MaxLevel == nil {
@@ -200,6 +213,10 @@ func (s *Set) MaxLevel() int {
 
 // RaiseLevel durably makes binaries that do not support a level reject the directory. It cannot be undone.
 func (s *Set) RaiseLevel(level int) error {
+	if s.Level() >= level { // Every write takes this path, and must not wait for Grow.
+		return nil
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.Level() >= level {
@@ -219,7 +236,7 @@ func (s *Set) RaiseLevel(level int) error {
 		return s.opts.Stop(err)
 	}
 	s.level.Store(int32(level))
-	s.opts.Logger.Info("raised the feature level; older versions of strandline can no longer open the data directory", "level", level)
+	s.opts.Logger.Info("raised the feature level; versions of strandline that do not support it can no longer open the data directory", "level", level)
 	return nil
 }
 

@@ -45,13 +45,14 @@ func TestGrowIsDurable(t *testing.T) {
 
 	s = load(t, fsys, Options{Shards: 8, PairLabel: "other"})
 	require.Equal(t, model.Layout{Base: 2, Shards: 3}, s.Layout())
-	require.Equal(t, datadir.LevelSplits, s.Level())
+	require.Equal(t, datadir.LevelFloor, s.Level())
 	require.Equal(t, "replica", s.PairLabel)
 	require.Empty(t, s.DedupLabel())
 }
 
 func TestLevelOnlyIncreases(t *testing.T) {
 	fsys := vfs.NewMem()
+	require.NoError(t, datadir.Format{Layout: model.Layout{Base: 1, Shards: 1}}.Write(fsys, "."))
 	s := load(t, fsys, Options{Shards: 1, MaxLevel: new(2)})
 	require.NoError(t, errors.Join(s.RaiseLevel(2), s.RaiseLevel(1)))
 	require.ErrorIs(t, s.RaiseLevel(3), model.ErrUnavailable)

@@ -46,12 +46,11 @@ type Env struct {
 	Jobs      *budget.Jobs
 	Shards    Shards
 
-	Flush        func(ctx context.Context, shard int) error
-	Failed       func() bool
-	Leads        func(shard int) bool
-	Commit       func(ctx context.Context, shard int, ops [][]byte) error // also in read-only mode
-	RequireLevel func(context.Context) error                              // the feature level of the tier
-	Confirmer    func() Confirmer                                         // nil if the tier is not supported
+	Flush     func(ctx context.Context, shard int) error
+	Failed    func() bool
+	Leads     func(shard int) bool
+	Commit    func(ctx context.Context, shard int, ops [][]byte) error // also in read-only mode
+	Confirmer func() Confirmer                                         // nil if the tier is not supported
 }
 
 // Shards are the local replicas.
@@ -303,9 +302,6 @@ func (t *Tier) seal(ctx context.Context, i int, w model.TimeRange) error {
 	env := t.env
 	if env.Confirmer() == nil || env.Owner == nil {
 		return fmt.Errorf("%w: the Committer does not support the object-store tier", model.ErrUnavailable)
-	}
-	if err := env.RequireLevel(ctx); err != nil {
-		return err
 	}
 	if !slices.ContainsFunc(env.Shards.All()[i].Seals(), func(s shard.Seal) bool { return s.MinT == w.MinT && s.Adopted > 0 }) {
 		if err := t.checkBucket(ctx); err != nil {

@@ -31,7 +31,6 @@ func (n *fakeNode) All() []*shard.Shard                     { return []*shard.Sh
 func (n *fakeNode) Layout() model.Layout                    { return model.Layout{Base: 1, Shards: 1} }
 func (n *fakeNode) Failed() bool                            { return false }
 func (n *fakeNode) Leads(int) bool                          { return true }
-func (n *fakeNode) RequireLevel(context.Context) error      { return nil }
 func (n *fakeNode) Confirmer() Confirmer                    { return n }
 func (n *fakeNode) ConfirmLocal(context.Context, int) error { return nil }
 func (n *fakeNode) StoreID() string                         { return n.id }
@@ -63,7 +62,7 @@ func TestUploadAndDownload(t *testing.T) {
 	require.NoError(t, errors.Join(n.Commit(ctx, 0, [][]byte{sampleOp(c.Now().AddDate(-1, 0, 0).UnixMilli())}), n.Flush(ctx, 0), s.Maintain(ctx, c.Now())))
 	env := &Env{Bucket: b, Owner: n, TierAfter: 24 * time.Hour, Clock: c, Ages: timing.NewAgeClock(nil, c.Now()),
 		Logger: slog.New(slog.DiscardHandler), Shards: n,
-		Flush: n.Flush, Failed: n.Failed, Leads: n.Leads, Commit: n.Commit, RequireLevel: n.RequireLevel, Confirmer: n.Confirmer}
+		Flush: n.Flush, Failed: n.Failed, Leads: n.Leads, Commit: n.Commit, Confirmer: n.Confirmer}
 	tier := New(env)
 
 	for _, backoff := range []time.Duration{10, 30, 70} {

@@ -115,7 +115,7 @@ func storeWithStarts(t *testing.T, r *rand.Rand, patterns ...startPattern) *engi
 			b.Series = append(b.Series, s)
 		}
 	}
-	db, err := engine.Open("data", &engine.Options{ReadTemporality: true, FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
+	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
 	if err != nil {
 		t.Fatal(err)
 	}

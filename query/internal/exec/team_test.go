@@ -84,7 +84,7 @@ func TestResultDoesNotDependOnWorkers(t *testing.T) {
 func TestDeltasDoNotDependOnWorkers(t *testing.T) {
 	const samples, interval = 3000, 15_000
 	end := time.Unix(1_700_000_000, 0)
-	db, err := engine.Open("data", &engine.Options{ReadTemporality: true, FS: vfs.NewMem(), Clock: clock.NewManual(end), Shards: 1, MinFreeBytes: -1})
+	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Clock: clock.NewManual(end), Shards: 1, MinFreeBytes: -1})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 

@@ -94,7 +94,7 @@ func (h *Handlers) addDrop(ctx context.Context, params routing.Params) (any, err
 	d, err := h.dropOf(params)
 	if err != nil {
 		return nil, err
-	} else if _, err := h.o.Source.CheckDrop(d); err != nil {
+	} else if err := h.o.Source.CheckDrop(d); err != nil {
 		return nil, routing.BadData(err)
 	}
 	if err := h.o.Source.AddDrop(ctx, d); err != nil {
@@ -145,7 +145,7 @@ type dropPreview struct {
 	Label      *labelPreview   `json:"label,omitempty"` // only for a label
 	// Checks compare the results of the queries of References with and without the drop. Changes are first.
 	Checks []dropCheck `json:"checks"`
-	// RaisesFeatureLevel is set for the first drop, which prevents a rollback to a release without drops.
+	// RaisesFeatureLevel is always false. It is a documented field of the response.
 	RaisesFeatureLevel bool `json:"raisesFeatureLevel"`
 }
 
@@ -168,8 +168,7 @@ func (h *Handlers) previewDrop(ctx context.Context, params routing.Params) (any,
 	if err != nil {
 		return nil, err
 	}
-	raisesLevel, err := h.o.Source.CheckDrop(d)
-	if err != nil {
+	if err := h.o.Source.CheckDrop(d); err != nil {
 		return nil, routing.BadData(err)
 	}
 	ctx = context.WithValue(ctx, auth.IdentityKey{}, auth.Of(params.Request)) // for the scopes of the teams' dashboards
@@ -185,7 +184,7 @@ func (h *Handlers) previewDrop(ctx context.Context, params routing.Params) (any,
 		return nil, err
 	}
 	names = slices.DeleteFunc(slices.Clone(names), d.Exempts)
-	p := &dropPreview{Metrics: len(names), References: []dropReference{}, RaisesFeatureLevel: raisesLevel}
+	p := &dropPreview{Metrics: len(names), References: []dropReference{}}
 	costs, warnings, err := h.costsOf(ctx, names, time.Time{}, func(r *Reference) {
 		if len(names) > 0 { // A dashboard that offers all metrics is found even without any.
 			p.References = append(p.References, dropReference{*r, d.Label != "" && r.mentions(d.Label)})

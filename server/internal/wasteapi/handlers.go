@@ -22,8 +22,8 @@ type Source interface {
 	References(ctx context.Context) (list []Reference, warnings []string)
 	// Drops returns the stored drops. The caller must not change them.
 	Drops() []Drop
-	// CheckDrop reports whether a drop would raise the feature level, or why the configuration does not permit it.
-	CheckDrop(d Drop) (raisesLevel bool, _ error)
+	// CheckDrop returns an error if the configuration does not permit a drop.
+	CheckDrop(d Drop) error
 	// AddDrop stores a drop, unless it exists, and RemoveDrop removes it.
 	AddDrop(ctx context.Context, d Drop) error
 	RemoveDrop(ctx context.Context, d Drop) error

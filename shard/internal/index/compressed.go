@@ -23,9 +23,6 @@ func compressedOf(src Source) compressedSource {
 	if c, ok := src.(cancelable); ok {
 		src = c.Source
 	}
-	if m, ok := src.(*Mem); ok {
-		return m.table
-	}
 	compressed, _ := src.(compressedSource)
 	return compressed
 }

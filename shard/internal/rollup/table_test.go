@@ -1,6 +1,7 @@
 package rollup
 
 import (
+	"encoding/binary"
 	"math"
 	"os"
 	"slices"
@@ -35,14 +36,22 @@ func newWriter(ts []int64) *TableWriter {
 	return w
 }
 
-// standaloneOf returns a table of version 1, or nil if that cannot hold the samples.
-func standaloneOf(ts []int64, vs []float64) []byte {
-	w := newWriter(ts)
-	w.AddStandalone(ts, vs)
-	if w.Rows() == 0 {
-		return nil
+// standaloneTables returns the tables of version 1 that release 0.8.0 has written for withoutStaleMarkers, by seed. A table
+// is empty if that version cannot hold the samples.
+func standaloneTables(t testing.TB) (tables [][]byte) {
+	t.Helper()
+	b, err := os.ReadFile("testdata/v1.tables")
+	if err != nil {
+		t.Fatal(err)
 	}
-	return w.EncodeStandalone(nil)
+
+	for len(b) > 0 {
+		size, prefix := binary.Uvarint(b)
+		end := prefix + int(size)
+		tables = append(tables, b[prefix:end:end])
+		b = b[end:]
+	}
+	return tables
 }
 
 // tableOf returns a table of version 2 and its time table.
@@ -102,6 +111,7 @@ func checkTable(t *testing.T, encoded []byte, times timeTable, ts []int64, vs []
 
 func TestTable(t *testing.T) {
 	standalone := 0
+	oldTables := standaloneTables(t)
 	for seed := range uint64(150) {
 		ts, vs := samples(seed)
 		for i, v := range vs {
@@ -113,18 +123,13 @@ func TestTable(t *testing.T) {
 		checkTable(t, encoded, times, ts, vs)
 
 		ts, vs = withoutStaleMarkers(seed)
-		if encoded := standaloneOf(ts, vs); encoded != nil {
+		if encoded := oldTables[seed]; len(encoded) > 0 {
 			checkTable(t, encoded, nil, ts, vs)
 			standalone++
 		}
 	}
 	if standalone < 50 {
 		t.Errorf("only %d series fit a table of version 1", standalone)
-	}
-	for _, v := range []float64{math.NaN(), math.Copysign(0, -1)} {
-		if standaloneOf([]int64{1}, []float64{v}) != nil {
-			t.Errorf("a table of version 1 accepts %v", v)
-		}
 	}
 }
 
@@ -155,7 +160,7 @@ func goldenBytes(t *testing.T, name string, current []byte) []byte {
 
 func TestGoldenTable(t *testing.T) {
 	ts, vs := withoutStaleMarkers(5)
-	checkTable(t, goldenBytes(t, "testdata/v1.table", standaloneOf(ts, vs)), nil, ts, vs)
+	checkTable(t, goldenBytes(t, "testdata/v1.table", nil), nil, ts, vs)
 
 	vs[len(vs)/2] = math.Float64frombits(value.StaleNaN)
 	encoded, times := tableOf(ts, vs)
@@ -163,10 +168,11 @@ func TestGoldenTable(t *testing.T) {
 }
 
 func FuzzTable(f *testing.F) {
+	oldTables := standaloneTables(f)
 	for seed := range uint64(8) {
 		encoded, times := tableOf(samples(seed))
 		f.Add(encoded, []byte(times))
-		f.Add(standaloneOf(withoutStaleMarkers(seed)), []byte(nil))
+		f.Add(oldTables[seed], []byte(nil))
 	}
 	f.Fuzz(func(t *testing.T, b, times []byte) {
 		var tb Table

@@ -16,14 +16,6 @@ type slot chan struct{}
 // how many jobs start, and never interrupts one. The default is no limit.
 func (js *Jobs) SetCapacity(bytes int64) { js.memory.softLimit.Store(bytes) }
 
-// FitsFlushes reports whether the capacity allows n concurrent flushes in addition to the other jobs.
-// headBytes is the total size of their heads.
-//
-// Deprecated: Use Jobs.NewWorkers, which starts as many workers as fit.
-func (js *Jobs) FitsFlushes(n int, headBytes int64) bool {
-	return concurrentWritersBytes+int64(n-1)*writerBytes+headBytes <= js.memory.softLimit.Load()
-}
-
 // Busy reports whether a block rewrite, a seal or a hash is in progress.
 func (js *Jobs) Busy() bool {
 	for _, s := range js.slots {

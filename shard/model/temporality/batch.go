@@ -1,8 +1,6 @@
 package temporality
 
 import (
-	"slices"
-
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -21,25 +19,4 @@ func Scan(b *model.Batch) (hasRecorded, hasDeltas bool) {
 		}
 	}
 	return kinds&^(1<<Unrecorded) != 0, kinds&(1<<Delta) != 0
-}
-
-// Without returns a copy of a batch with plain start timestamps. It shares the other memory of b.
-func Without(b *model.Batch) *model.Batch {
-	plain := *b
-	plain.ST = AppendStarts(make([]int64, 0, len(b.ST)), b.ST)
-	plain.Hist = slices.Clone(b.Hist)
-	for i := range plain.Hist {
-		plain.Hist[i].ST = Start(plain.Hist[i].ST)
-	}
-	plain.Exemplars = slices.Clone(b.Exemplars)
-	for i, e := range plain.Exemplars {
-		if !e.IsSummary() {
-			continue
-		}
-		if s := e.Summary(); len(s.T) > 0 {
-			s.ST = Start(s.ST)
-			plain.Exemplars[i] = s.Exemplar()
-		}
-	}
-	return &plain
 }

@@ -5,7 +5,7 @@
 // The temporality of a sample is stored in the high bits of its start timestamp, so that it passes through
 // everything that preserves start timestamps. [Record] combines the two, and [Of] and [Start] separate them.
 // Code that computes with a start timestamp, or sends it to another system, must call [Start] first.
-// shard/FORMAT.md describes the encoding, which the engine stores only from feature level 10 on.
+// shard/FORMAT.md describes the encoding.
 //
 // # Metadata
 //

@@ -36,8 +36,8 @@ func (s *Service) raiseLevel(ctx context.Context, p api.Params) (any, error) {
 	if text := p.Get("level"); text != "" {
 		var err error
 		level, err = strconv.Atoi(text)
-		if err != nil || level < engine.LevelFirst || level > engine.LevelNewest {
-			return nil, api.BadParam("level", fmt.Errorf("%.40q is not a feature level between %d and %d", text, engine.LevelFirst, engine.LevelNewest))
+		if err != nil || level < 0 || level > engine.LevelNewest {
+			return nil, api.BadParam("level", fmt.Errorf("%.40q is not a feature level between %d and %d", text, 0, engine.LevelNewest))
 		}
 	}
 	if err := s.DB.RaiseLevel(ctx, level); err != nil {

@@ -42,24 +42,19 @@ func writeScrapeConfig(t *testing.T, target string) string {
 // TestCollect scrapes a target without the HTTP server.
 func TestCollect(t *testing.T) {
 	t.Parallel()
-	for name, options := range map[string]*ingest.Options{"defaults": nil, "temporality": {RecordTemporality: true}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			settings, err := config.Load(nil, map[string]string{"data": t.TempDir(), "config.file": writeScrapeConfig(t, newExporter(t))})
-			require.NoError(t, err)
-			loaded, err := collect.Load(settings)
-			require.NoError(t, err)
-			reported := make(roomReporter, 1)
-			writes, err := ingest.New(reported, options)
-			require.NoError(t, err)
+	settings, err := config.Load(nil, map[string]string{"data": t.TempDir(), "config.file": writeScrapeConfig(t, newExporter(t))})
+	require.NoError(t, err)
+	loaded, err := collect.Load(settings)
+	require.NoError(t, err)
+	reported := make(roomReporter, 1)
+	writes, err := ingest.New(reported, nil)
+	require.NoError(t, err)
 
-			collector, err := collect.Start(collect.Options{Settings: settings, Ingest: writes})
-			require.NoError(t, err)
-			defer collector.Close()
-			collector.Reload(loaded, collect.Rules{})
+	collector, err := collect.Start(collect.Options{Settings: settings, Ingest: writes})
+	require.NoError(t, err)
+	defer collector.Close()
+	collector.Reload(loaded, collect.Rules{})
 
-			require.Equal(t, []string{"home"}, collector.Scraper().Pools())
-			require.Equal(t, "kitchen", receive(t, "a scrape", reported))
-		})
-	}
+	require.Equal(t, []string{"home"}, collector.Scraper().Pools())
+	require.Equal(t, "kitchen", receive(t, "a scrape", reported))
 }

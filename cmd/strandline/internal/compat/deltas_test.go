@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
@@ -30,7 +29,7 @@ func TestDeltas(t *testing.T) {
 	post(t, url+"/api/v1/otlp/v1/metrics", "application/json", fmt.Sprintf(otlpDelta, start.UnixNano(), end.UnixNano()))
 	require.NoError(t, server.Close())
 
-	db := openEngine(t, dir, &engine.Options{ReadTemporality: true})
+	db := openEngine(t, dir, nil)
 	q, err := query.New(db, nil)
 	require.NoError(t, err)
 	require.Equal(t, map[string]float64{"{}": 5}, evaluate(t, q, `sum(increase({room="attic"}[1m]))`, end))

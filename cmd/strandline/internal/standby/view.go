@@ -177,10 +177,6 @@ func (s *Service) save(ctx context.Context, v *view, next state, others model.Re
 	if v.err != nil {
 		return v.err
 	}
-	// Earlier releases ignore the role, and cannot use all documents and samples of the peer.
-	if err := s.o.DB.EnableStandby(ctx); err != nil {
-		return err
-	}
 	if next.ID == "" {
 		next.ID = rand.Text()
 	}

@@ -195,22 +195,19 @@ func (s *Service) Drops() []api.Drop {
 }
 
 // CheckDrop implements api.Waste.
-func (s *Service) CheckDrop(d api.Drop) (raisesLevel bool, _ error) {
+func (s *Service) CheckDrop(d api.Drop) error {
 	s.o.Drops.mu.Lock()
 	defer s.o.Drops.mu.Unlock()
 	if reason := s.o.Drops.mu.required[d.Label]; reason != "" {
-		return false, fmt.Errorf("the label %q cannot be dropped, because %s", d.Label, reason)
+		return fmt.Errorf("the label %q cannot be dropped, because %s", d.Label, reason)
 	}
-	return !s.o.Storage.DropsEnabled(), nil
+	return nil
 }
 
 // AddDrop implements api.Waste. The drop is in effect on this node when it returns.
 func (s *Service) AddDrop(ctx context.Context, d api.Drop) error {
 	if len(s.o.Storage.Records(dropPrefix)) >= maxDrops {
 		return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("the limit of %d drops is reached; undo some, or use write-relabel-configs", maxDrops)}
-	}
-	if err := s.o.Storage.EnableDrops(ctx); err != nil {
-		return fmt.Errorf("nothing was dropped: %w", err)
 	}
 	put, _ := dropTable.Put(dropKey(d), d) // strings and the current time cannot fail
 	changes := []model.Change{put, s.changeRecord(d, false)}

@@ -22,8 +22,6 @@ const pauseFactor = 20
 // Storage is the engine. See engine.DB.
 type Storage interface {
 	model.RecordStore
-	EnableDrops(ctx context.Context) error
-	DropsEnabled() bool
 	UsageByMetric(ctx context.Context) (*engine.MetricUsage, error)
 }
 

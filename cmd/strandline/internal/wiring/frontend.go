@@ -125,7 +125,6 @@ func (c *Core) StartIngest(db *engine.Starting, o *ingest.Options) (err error) {
 	o.MemoryBytes = c.o.BodyBytes
 	o.AwaitDrops = true
 	o.DropConfirmer = c.Drops
-	o.RecordTemporality = true
 	o.Clock = c.o.Clock
 	o.Logger = c.o.Log
 	o.Registerer = c.o.Registry

@@ -20,7 +20,7 @@ func (c *Core) StartQueries(db *engine.DB, stored model.Reader, o *query.Options
 	c.stored = stored
 	c.Labels.open(db, stored)
 	c.Outages = &rules.Outages{Tolerance: c.o.OutageTolerance, Grace: c.o.GracePeriod}
-	c.Ingest.ReportEstimates(stored, db.DownsampledBefore, db.KeepLateSamples)
+	c.Ingest.ReportEstimates(stored, db.DownsampledBefore)
 	c.Ingest.CompareWithStored(stored)
 	c.Ingest.DetectOverlaps(stored, overlap.Margin, func(written, stored []int64) func(int64) bool {
 		return overlap.NewCoverage(written, stored, nil).Covers

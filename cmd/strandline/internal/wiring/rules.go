@@ -58,8 +58,8 @@ func (r *ruleFeature) Start(c *Core) (err error) {
 	}
 
 	catalog := extend(c.ext.Catalog, &rules.CatalogOptions{Store: c.documents(), Kinds: []rules.Kind{slo.Kind()},
-		SetOwners:    func(owners []*auth.Owner) { c.HTTP.Authenticator().SetStoredOwners(owners) },
-		CheckRelease: c.DB.EnableStoredRules, EnableWebhooks: c.DB.EnableRuleWebhooks, Alertmanagers: r.Sender.URLs, Audit: c.Audit})
+		SetOwners:     func(owners []*auth.Owner) { c.HTTP.Authenticator().SetStoredOwners(owners) },
+		Alertmanagers: r.Sender.URLs, Audit: c.Audit})
 	r.Catalog = rules.NewCatalog(r.Manager, *catalog)
 	r.previews = rules.NewPreviews(r.Manager, c.Query)
 	r.previews.Catalog = r.Catalog

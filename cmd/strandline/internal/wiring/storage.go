@@ -18,7 +18,6 @@ func (c *Core) StartEngine(o *engine.Options) *engine.Starting {
 	o.PairLabel = c.o.ReplicaLabel
 	o.PostponeCrashingJobs = true
 	o.RecordCreation = true
-	o.ReadTemporality = true
 	return engine.Start(c.o.Dir, o)
 }
 
