@@ -224,15 +224,16 @@ $(BINARY_TESTS): export STRANDLINE_BINARY ?= $(TEST_BINARY)
 test-binary:
 	@$(LAZY_GC) $(BUILD) -tags invariants -ldflags=-w -o $(TEST_BINARY) ./cmd/strandline
 
-# These variables select what `make test` runs. RUN is a regular expression for the names of tests.
+# These variables select what `make test` runs. WITHOUT lists packages to omit. RUN is a regular expression for the names of tests.
 TIER := basic
 PACKAGES :=
+WITHOUT :=
 RUN :=
 # COUNT is the number of runs of each test. If it is empty, results can come from the test cache, which does not notice a change of
 # RAPID_SEED.
 COUNT := $(if $(filter true,$(CI))$(filter-out 1,$(RAPID_SEED)),1)
 
-SELECTED = $(call find-packages,-run '$(value RUN)' $(TIER) $(PACKAGES))
+SELECTED = $(filter-out $(WITHOUT),$(call find-packages,-run '$(value RUN)' $(TIER) $(PACKAGES)))
 
 # The tag basic omits the test files whose imports are slow to compile. No other file may depend on it.
 TAGS.basic := invariants,basic
@@ -298,23 +299,31 @@ test-repeat: ## run each test of make test 100 times, or COUNT times; LOAD=1 kee
 	$(if $(filter 1,$(LOAD)),for i in $$(seq $(JOBS)); do yes >/dev/null & done;) \
 	$(MAKE) --no-print-directory test COUNT=$(if $(filter command line,$(origin COUNT)),$(COUNT),100) TEST_TIMEOUT=12h
 
-# The rehearsal runs first and alone, because its nodes must keep up with their load in real time.
+# The long tests of these packages start servers on real disks and ports.
+LONG_WITH_SERVERS := cmd/strandline/app cmd/strandline $(E2E)
+
+# The rehearsal runs first, because its nodes must keep up with their load in real time. The other long tests use the CPU time
+# that it leaves.
+FIRST_LANES := lane/rehearsal lane/long
 lane/rehearsal: TARGETS := test-rehearsal
-# These lanes run at the same time, and should end together. The fault, browser and release tests share one, because
-# they would starve each other's servers.
-# The GitHub workflow runs each target on its own machine.
-LANES := lane/end-to-end lane/long lane/others
-lane/end-to-end: TARGETS := test-faults test-browser test-released
 lane/long: TARGETS := test-long
+lane/long: PRIORITY := nice -n 19
 # Without its own limit, test-long runs one package at a time, and takes over the job slot of each lane that ends.
-lane/long: LANE_FLAGS := TEST_JOBS=
-lane/others: TARGETS := test-kubernetes test-aged test-cores test-peers test-race test-arm64
+lane/long: LANE_FLAGS := TEST_JOBS= WITHOUT='$(LONG_WITH_SERVERS)'
+
+# These lanes follow, and should end together. The fault, browser and release tests share one, because they would starve each
+# other's servers. The GitHub workflow runs each target on its own machine.
+LANES := lane/end-to-end lane/deployments lane/others
+lane/end-to-end: TARGETS := test-faults test-browser test-released
+lane/deployments: TARGETS := test-kubernetes test-aged test-cores test-peers
+lane/others: TARGETS := test-long test-race test-arm64
+lane/others: LANE_FLAGS := TEST_JOBS= PACKAGES='$(LONG_WITH_SERVERS)'
 
 # A failure does not stop the lane. Each target reports its duration, which shows whether the lanes are balanced.
 lane/%:
 	@status=0; for target in $(TARGETS); do \
 		SECONDS=0; result=passed; \
-		$(MAKE) --no-print-directory --assume-old=setup --assume-old=test-binary $(LANE_FLAGS) $$target || { status=1; result=FAILED; }; \
+		$(PRIORITY) $(MAKE) --no-print-directory --assume-old=setup --assume-old=test-binary $(LANE_FLAGS) $$target || { status=1; result=FAILED; }; \
 		echo "$$target $$result in $${SECONDS}s"; \
 	done; exit $$status
 
@@ -322,7 +331,7 @@ lane/%:
 test-integration: setup $(TESTTIER) ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, arm64, long and race tests; installs their tools
 	@$(call compile,invariants,./...)
 	@$(MAKE) --no-print-directory test-binary $(RELEASES)
-	@status=0; $(MAKE) --no-print-directory lane/rehearsal || status=1; \
+	@status=0; $(MAKE) --no-print-directory --keep-going --jobs $(words $(FIRST_LANES)) $(FIRST_LANES) || status=1; \
 	$(MAKE) --no-print-directory --keep-going --jobs $(words $(LANES)) $(LANES) || status=1; exit $$status
 	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone minio; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
 	[ -z "$$missing" ] || echo "Skipped the tests that require:" $$missing
