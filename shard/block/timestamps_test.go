@@ -264,3 +264,44 @@ func FuzzTimestampReference(f *testing.F) {
 		require.True(t, bytes.HasPrefix(got, []byte("x")))
 	})
 }
+
+func TestStartsCostNoSpaceInUncompressedBlocks(t *testing.T) {
+	// counters returns series that each have their own start, or none.
+	counters := func(withStarts bool, value func(*rand.Rand) float64) (out []sample) {
+		var enc chunk.Encoder
+		rng := rand.New(rand.NewPCG(1, 2))
+		for n := range int64(3000) {
+			var ts, starts []int64
+			var vs []float64
+			for i := range int64(scrapesPerChunk) {
+				ts = append(ts, 1_800_000_000_000+i*15_000+n%10)
+				vs = append(vs, value(rng))
+				if withStarts {
+					starts = append(starts, 1_799_000_000_000+n*37)
+				}
+			}
+
+			s := sample{labels: labels.FromStrings("__name__", fmt.Sprintf("m%04d", n))}
+			s.key = model.AppendKey(nil, s.labels)
+			meta := ChunkMeta{Kind: chunk.Floats, MinT: ts[0], MaxT: ts[len(ts)-1], Count: len(ts), Stats: chunk.StatsOf(vs)}
+			s.chunks = []chunkIn{{meta, enc.Floats(nil, ts, vs, starts)}}
+			out = append(out, s)
+		}
+		return out
+	}
+	write := func(in []sample) (size int, version uint32) {
+		fs, _ := writeShared(t, WriterOptions{}, in)
+		data := fileBytes(t, fs, "block")
+		return len(data), binary.LittleEndian.Uint32(data[len(data)-12:])
+	}
+
+	idle := func(*rand.Rand) float64 { return 1 }
+	sizeWithout, version := write(counters(false, idle))
+	require.EqualValues(t, 1, version, "pages without starts are not compressed")
+	sizeWith, version := write(counters(true, idle))
+	require.EqualValues(t, secondVersion, version)
+	require.Less(t, sizeWith, sizeWithout)
+
+	_, version = write(counters(true, (*rand.Rand).Float64))
+	require.EqualValues(t, 1, version, "pages that hardly shrink are not compressed")
+}

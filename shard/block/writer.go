@@ -71,7 +71,7 @@ func (m *ChunkMeta) Size() int { return int(m.len) }
 // WriterOptions configure a Writer.
 type WriterOptions struct {
 	Meta Meta // what identifies the block; counts, times and bytes are filled in
-	// Compression of chunk data: 0 none, else a zstd level from 1 (fast) to 4 (small).
+	// Compression of chunk data: 0 none, except Snappy for start timestamps, else a zstd level from 1 (fast) to 4 (small).
 	Compression int
 	// Symbols, if set, has labels whose text the writer shares instead of keeping a copy.
 	Symbols *serieskeys.Symbols
@@ -109,9 +109,10 @@ type Writer struct {
 	encoderBytes int           // 0 if the encoders are those of a sibling
 	buf          []byte
 
-	page       []byte // chunk page being filled
-	chunkPages []place
-	timestamps timestampWriter
+	page          []byte // chunk page being filled
+	pageHasStarts bool   // a chunk in page has start timestamps
+	chunkPages    []place
+	timestamps    timestampWriter
 
 	key, prevKey []byte
 	no           uint64
@@ -307,6 +308,8 @@ func (w *Writer) appendToPage(kind chunk.Kind, data []byte) error {
 		if len(column) == 0 { // A reader could mistake it for a reference.
 			return fmt.Errorf("%s: %w", w.path, chunk.ErrCorrupt)
 		}
+		w.pageHasStarts = w.pageHasStarts || chunk.HasStarts(data)
+
 		var shared bool
 		if len(column) >= minSharedColumn {
 			w.page, shared = w.timestamps.share(w.page, column)
@@ -334,12 +337,29 @@ func (w *Writer) endTimestampPage() error {
 	return err
 }
 
+// endChunkPage writes the current chunk page, unless it is empty.
 func (w *Writer) endChunkPage() error {
 	if len(w.page) == 0 {
 		return nil
 	}
-	p, err := w.section(w.page, w.chunkEnc)
-	w.chunkPages, w.page = append(w.chunkPages, p), w.page[:0]
+
+	// Start timestamps add 8 bytes to each chunk, mostly the same ones. Snappy more than makes up for them in a block that is
+	// otherwise uncompressed. The page stays uncompressed if the saving is not worth decompressing it.
+	useSnappy := w.chunkEnc == nil && w.pageHasStarts
+	if useSnappy {
+		w.buf = appendSnappySection(w.buf[:0], w.page)
+		useSnappy = len(w.buf) < len(w.page)-len(w.page)/16
+	}
+	if useSnappy {
+		w.version = secondVersion
+	} else {
+		w.buf = appendSection(w.buf[:0], w.page, w.chunkEnc)
+	}
+
+	p, err := w.writeSection(w.buf, len(w.page))
+	w.chunkPages = append(w.chunkPages, p)
+	w.page = w.page[:0]
+	w.pageHasStarts = false
 	return err
 }
 
