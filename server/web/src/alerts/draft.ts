@@ -106,5 +106,5 @@ export const ruleFile = (group: string, rule: StoredRule): string => [
   `    expr: ${scalar(rule.expr)}`,
   ...rule.for ? [`    for: ${rule.for}`] : [],
   ...rule.keep_firing_for ? [`    keep_firing_for: ${rule.keep_firing_for}`] : [],
-  ...mapping('labels', rule.labels), ...mapping('annotations', rule.annotations), '',
+  ...mapping('labels', rule.labels), ...mapping('annotations', rule.annotations), ...mapping('metadata', rule.metadata), '',
 ].join('\n')

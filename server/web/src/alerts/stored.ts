@@ -5,7 +5,7 @@ import type { Session } from '../session'
 /** The server lists a webhook with id and target, and keeps it if they are sent back. A url replaces it, and an empty object removes it. */
 export interface Webhook { id?: string, target?: string, signed?: boolean, url?: string, secret?: string }
 
-export interface StoredRule { alert?: string, record?: string, expr: string, for?: string, keep_firing_for?: string, labels?: Labels, annotations?: Labels, paused?: boolean, webhook?: Webhook }
+export interface StoredRule { alert?: string, record?: string, expr: string, for?: string, keep_firing_for?: string, labels?: Labels, annotations?: Labels, metadata?: Labels, paused?: boolean, webhook?: Webhook }
 
 /** The team and tenant to which a stored group or SLO belongs. */
 export interface Owner { team: string, tenant?: string }
