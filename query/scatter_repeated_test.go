@@ -182,7 +182,7 @@ func TestRelabeledDuplicatesOnDifferentNodes(t *testing.T) {
 	}
 }
 
-// TestUnnumberedFragmentIsDeclined checks that a request of a release before 0.6.0 makes its sender read the raw samples.
+// TestUnnumberedFragmentIsDeclined checks that a request of an earlier version makes its sender read the raw samples.
 func TestUnnumberedFragmentIsDeclined(t *testing.T) {
 	store := querytest.New()
 	load(t, store, 5, 2)
@@ -191,7 +191,7 @@ func TestUnnumberedFragmentIsDeclined(t *testing.T) {
 	require.NoError(t, err)
 	answers, err := new(partial.ReceivedLabels).Parse(&budget.Meter{}, [][]byte{response}, req, 1000)
 	require.NoError(t, err)
-	require.Contains(t, answers[0].Unfit, "a release before 0.6.0")
+	require.Contains(t, answers[0].Unfit, "unsupported version")
 }
 
 // TestMalformedResponseIsNoRejection checks that one failed query does not turn off push-down for others.

@@ -76,9 +76,6 @@ func changeOf(use string, args int, short string, run func(*changeCommand, *cobr
 // plan shows a plan and returns it.
 func (c *changeCommand) plan(cmd *cobra.Command, form url.Values) (*placement.Proposal, error) {
 	a, err := c.Query(cmd.Context(), adminPath+"plan", form)
-	if a != nil && a.ErrorType == "bad_data" && form.Has("to") { // it does not know the parameter
-		return nil, fmt.Errorf("%w; if the node runs a version without `cluster replace`, set --server to an upgraded node", err)
-	}
 	if err != nil {
 		return nil, err
 	}

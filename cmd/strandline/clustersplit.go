@@ -244,7 +244,7 @@ func writeSplitDone(w io.Writer, shards int, clustered bool) error {
 	return err
 }
 
-// writeSplitStatus is the part of `cluster status` about splits. Older servers report no status.
+// writeSplitStatus is the part of `cluster status` about splits.
 func writeSplitStatus(w io.Writer, s *engine.SplitStatus) {
 	switch {
 	case s == nil:

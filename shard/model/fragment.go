@@ -25,15 +25,6 @@ type Scatterer interface {
 	Scatter(ctx context.Context, request []byte) ([][]byte, error)
 }
 
-// ExtendedScatterer is a Scatterer that knows which requests its nodes support. Package query no longer uses it, because
-// every release that can share a cluster with this one supports them all.
-type ExtendedScatterer interface {
-	Scatterer
-	// Extended reports whether all reachable nodes accept version 5 of the requests in package
-	// query/internal/partial, up to MaxExtendedFragmentRequest bytes. It must not block.
-	Extended() bool
-}
-
 // Placed is a Reader of one partition of the data that reports how series are partitioned.
 type Placed interface {
 	Reader

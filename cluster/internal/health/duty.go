@@ -21,8 +21,8 @@ const (
 //   - A third node relays the requests of a single failing link.
 //   - A slow or unstable node loses its work only if it misses the renewal of its lease.
 //   - A write waits for the disks of the leader and of a quorum, but not for that of the node that has received it.
-//   - A node with a wrong clock uses Monitor.Time. It only avoids the metadata leadership, which a node of the
-//     previous release would otherwise receive and return indefinitely.
+//   - A node with a wrong clock uses Monitor.Time. It only avoids the metadata leadership, which a node of
+//     release 0.8.0 would otherwise receive and return indefinitely.
 //   - A node is assigned only the targets and groups that it has discovered and can reach.
 func (d Duty) obstacles() []Cause {
 	causes := []Cause{CauseDown, CauseIsolated, CauseOutbound, CauseInbound}

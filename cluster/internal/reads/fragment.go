@@ -14,7 +14,7 @@ import (
 // Work implements cluster.Node.Work.
 func (svc *Service) Work(f model.FragmentFunc) { svc.local.worker.Store(&f) }
 
-var _ model.ExtendedScatterer = (*reader)(nil)
+var _ model.Scatterer = (*reader)(nil)
 
 // Elsewhere implements model.Scatterer. A shard whose local replica is out of contact is normally read remotely.
 func (r *reader) Elsewhere() bool {
@@ -26,9 +26,6 @@ func (r *reader) Elsewhere() bool {
 	}
 	return false
 }
-
-// Extended implements model.ExtendedScatterer. Every release that can share a cluster with this one supports it.
-func (*reader) Extended() bool { return true }
 
 // Scatter implements model.Scatterer.
 func (r *reader) Scatter(ctx context.Context, request []byte) ([][]byte, error) {

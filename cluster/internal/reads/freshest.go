@@ -94,7 +94,7 @@ func (p *Read) findFreshest(ctx context.Context, shard int, skip map[string]bool
 		l := svc.opts.Peers.Link(name)
 		return l.Up() && !l.Answers() || svc.opts.Liveness.Unresponsive(name)
 	})
-	// With a limit, a replica that has never caught up fails immediately instead of querying the others in turn.
+	// With a limit, a replica that has never caught up fails immediately.
 	w := &Wanted{MaxStaleness: wire.NeverFresh - 1, Applied: p.wanted.Applied}
 	replies := make(chan replica, len(names))
 	var wg sync.WaitGroup

@@ -143,7 +143,7 @@ func (ev *evaluation) runWithinAllowance(ctx context.Context) (*partial.Answer, 
 func (ev *evaluation) run(ctx context.Context) (*partial.Answer, error) {
 	req := ev.Request
 	if !req.Numbered {
-		return nil, fmt.Errorf("%w: the request is from a release before 0.6.0", errUnfit)
+		return nil, fmt.Errorf("%w: the request has an unsupported version", errUnfit)
 	}
 	stmt, err := ev.parse()
 	if err != nil {

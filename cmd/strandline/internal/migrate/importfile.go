@@ -120,7 +120,7 @@ func (m *importer) relabelRules(ctx context.Context) (_ []*relabel.Config, ok bo
 		return nil, false
 	}
 	var drops []api.Drop
-	_ = m.reader.Get(ctx, "/api/v1/status/drops", nil, &drops) // An older server has none.
+	_ = m.reader.Get(ctx, "/api/v1/status/drops", nil, &drops) // Without a response, no drop is known.
 	return settings.Rules, !slices.ContainsFunc(drops, func(d api.Drop) bool { return d.Label != "" })
 }
 

@@ -24,7 +24,7 @@ func (m *importer) awaitForwarding(ctx context.Context, maxT int64) (end int64, 
 	}
 	if m.limit == nil {
 		m.limit = new(forward.ImportLimit)
-		// An older server lacks the route, and the first write reports an unreachable one.
+		// Another database lacks the route, and the first write reports an unreachable server.
 		if err := m.readLimit(ctx); client.StatusOf(err) != 0 && client.IsTemporary(err) {
 			return 0, err
 		}
