@@ -33,7 +33,9 @@ func newTierTrio(t *testing.T, o Options) *tierTrio {
 	clk := clock.NewManual(time.Unix(200*24*3600, 0))
 	c := &tierTrio{trio: emptyTrio(t, o, nil), clock: clk, store: objstoretest.NewMem(clk.Now), objects: map[string]engine.ObjectOptions{}}
 	c.engine = func(name string, o *engine.Options) {
-		o.Shards, o.Clock, o.Objects = 1, clk, engine.ObjectOptions{Store: c.store, TierAfter: 60 * 24 * time.Hour}
+		o.Shards = 1
+		o.Clock = clk
+		o.Objects = engine.ObjectOptions{Store: c.store, TierAfter: 60 * 24 * time.Hour}
 		if objects, ok := c.objects[name]; ok {
 			o.Objects = objects
 		}

@@ -247,7 +247,9 @@ func (n *replayNode) reopen() error {
 			return err
 		}
 	}
-	n.pending, n.cuts, n.found = map[uint64]*traceEvent{}, map[uint64]*engine.FrozenHead{}, nil
+	n.pending = map[uint64]*traceEvent{}
+	n.cuts = map[uint64]*engine.FrozenHead{}
+	n.found = nil
 	return n.open()
 }
 

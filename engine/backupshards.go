@@ -39,14 +39,17 @@ func (b *backup) addShards(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("failed to back up shard %d: %w", i, err)
 		}
-		if copies[i] = c; c.lastSplit > l.Shards {
-			l.Shards, i = c.lastSplit, -1
+		copies[i] = c
+		if c.lastSplit > l.Shards {
+			l.Shards = c.lastSplit
+			i = -1
 		}
 		if err := b.db.set.Grow(l.Shards); err != nil { // another node's copy may be the first evidence of a split
 			return err
 		}
 	}
-	if b.info.Shards = l.Shards; l.Shards > l.Base {
+	b.info.Shards = l.Shards
+	if l.Shards > l.Base {
 		b.info.BaseShards = l.Base
 	}
 	for i := range l.Shards {

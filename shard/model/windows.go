@@ -73,14 +73,3 @@ type Merged struct {
 	Dropped, Switches int // as in pair.Outcome, for the samples that were decoded
 }
 
-// bound reports whether one of first, first+Step and so on is in [minT, maxT).
-func (w *Windows) bound(first, minT, maxT int64) bool {
-	if first >= minT {
-		return first < maxT
-	}
-	if w.Step <= 0 {
-		return false
-	}
-	steps := (minT - first + w.Step - 1) / w.Step
-	return steps < int64(w.Count) && first+steps*w.Step < maxT
-}
