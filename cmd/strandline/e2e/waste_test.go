@@ -260,7 +260,6 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 	p.awaitText(".drop-preview", "1,500 series would collide and become 2 series", "rule ZoneBusy", "Would return different values")
 	p.click(`a[aria-label="Drop label zone from orders"]`, "Drop")
 	p.awaitText(".drop-preview", "No series would collide", "The label is named in rule ZoneBusy")
-	require.NotContains(t, p.read(`document.querySelector('.drop-preview').innerText`), "roll back", "the first drop has raised the level")
 	shot("cost-label")
 	p.click(".drop-preview button", "Drop label")
 	p.awaitText(".drops", "orders\tzone")

@@ -3,7 +3,6 @@ import type { JSX } from 'preact'
 import { base, go } from '../address'
 import { restoreFocus } from '../focus'
 import { plural, short, time } from '../format'
-import { manualLink } from '../manual'
 import { Since } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { errorMessage } from '../server'
@@ -25,7 +24,6 @@ interface Effect {
   since: string
   references: (Reference & { usesLabel: boolean })[]
   checks: Check[]
-  raisesFeatureLevel: boolean
   label?: { series: number, colliding: number, mergedInto: number, example: string[] }
 }
 
@@ -136,9 +134,6 @@ function Consequences({ effect, complete }: { effect: Effect, complete: boolean 
       : complete && <p>No query has read {metrics} since {time(Date.parse(effect.since) / 1000)}.</p>}
     <p class="note">Stored samples are kept. You can undo the drop at any time, but the {label ? 'label is not restored in' : 'undo does not restore'} the samples that arrive until then.</p>
     {label && <p class="note">After the drop or its undo, a sum can count a series twice for a few seconds, until the old series is marked as stale.</p>}
-    {effect.raisesFeatureLevel && <p class="warning">
-      This is the first drop. It raises the <a href={base + manualLink('upgrading', 'feature-levels')}>feature level</a> permanently: you can no longer roll back to a release without drops, even after an undo.
-    </p>}
   </>
 }
 
