@@ -72,4 +72,3 @@ type Merged struct {
 	OK                bool
 	Dropped, Switches int // as in pair.Outcome, for the samples that were decoded
 }
-
