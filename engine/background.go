@@ -56,7 +56,7 @@ func (db *DB) runTask(ctx context.Context, fn func(ctx context.Context) error) b
 func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, maintainTick, db.unlessBelowFloor(db.Maintain)) })
 	db.wg.Go(func() { db.each(ctx, 30*time.Minute, db.metadataExpirer()) })
-	db.wg.Go(func() { db.eachWhileActive(ctx, tick, db.sweep) })
+	db.wg.Go(func() { db.eachWhileActive(ctx, tick, db.unlessBelowFloor(db.sweep)) })
 	if db.opts.Replicate != nil {
 		db.wg.Go(func() { db.each(ctx, tick, db.announceDownsampled) })
 	}

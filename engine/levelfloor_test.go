@@ -135,6 +135,28 @@ func TestToolRaisesLevelOnlyToWrite(t *testing.T) {
 	}
 }
 
+// TestToolKeepsLevelAfterAnImport opens a directory whose head has historical series, which a server would evict.
+func TestToolKeepsLevelAfterAnImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := vfs.NewMem()
+		db, err := Open("data", memOptions(fsys))
+		require.NoError(t, err)
+		res, err := db.Append(model.WithHistory(t.Context()), jittered("j", db.opts.Clock.Now().Add(-importedAge)))
+		require.NoError(t, errors.Join(err, res.Err(), db.Close()))
+		storeLevel(t, fsys, "data", 0)
+
+		options := memOptions(fsys)
+		options.Passive = true
+		options.Clock = nil
+		db, err = Open("data", options)
+		require.NoError(t, err)
+		time.Sleep(2 * maintainTick)
+		require.NoError(t, db.Close())
+
+		require.Zero(t, levelOf(t, fsys, "data"))
+	})
+}
+
 func TestUnsupportedLevelIsRejected(t *testing.T) {
 	f := newFixture(t, Options{})
 	require.ErrorIs(t, f.RaiseLevel(t.Context(), LevelNewest+1), model.ErrUnavailable)
