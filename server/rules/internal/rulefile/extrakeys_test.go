@@ -51,7 +51,7 @@ func TestRuleMetadata(t *testing.T) {
 	for rule, want := range map[string]string{
 		"record: r, expr: up, metadata: {type: gague}": `invalid metric type "gague"`,
 		"record: r, expr: up, metadata: {hlep: x}":     `unknown key "hlep"`,
-		"record: r, expr: up, metadata: gauge":         "cannot unmarshal",
+		"record: r, expr: up, metadata: gauge":         "must be a mapping",
 		"alert: A, expr: up, metadata: {help: x}":      "invalid field 'metadata' in alerting rule",
 		"record: r, expr: up, metadata: {}, lables: 1": "field lables not found",
 		"record: r, expr: 'up +', metadata: {}":        "could not parse expression",

@@ -43,8 +43,8 @@ func metadataErrors(data []byte) (errs []error) {
 			_ = node.Decode(&r) // rulefmt reports the error.
 
 			var metadata map[string]string
-			if err := r.Metadata.Decode(&metadata); err != nil {
-				errs = append(errs, err)
+			if r.Metadata.Decode(&metadata) != nil {
+				errs = append(errs, fmt.Errorf("line %d: metadata must be a mapping of help, type and unit to text", r.Metadata.Line))
 			} else if err := CheckMetadata(metadata, r.Alert != ""); err != nil {
 				errs = append(errs, fmt.Errorf("line %d: %w", r.Metadata.Line, err))
 			}
