@@ -25,8 +25,7 @@ RELEASE_GO := go1.27.5
 RELEASED := 0e2d8045
 # The files in cmd/strandline/internal/compat that follow an upgrade step of the next release. See compat-check.
 CHANGED_PROGRAMS := collect_test.go deltas_test.go
-# Only test-headroom compares with these earlier releases, which have no memory budget for jobs and for reads.
-BEFORE_JOBS := bbbf4ce2
+# Only test-headroom compares with this earlier release, which has no memory budget for reads.
 BEFORE_RULES := fcf1f6b6
 # The commit of the release whose data `make freeze` writes.
 RELEASE := $(RELEASED)
@@ -370,9 +369,9 @@ test-cores: $(TESTTIER) ## run the memory and overload tests as on a host with 6
 	$(GO_TEST) -p 1 -exec 'env GOMAXPROCS=64 $(TESTTIER) cores' $(call packages,cores)
 
 # Each of these tests keeps a core busy.
-test-headroom: $(TESTTIER) $(call released,$(BEFORE_JOBS) $(BEFORE_RULES)) ## compare reads and jobs under a memory limit with earlier releases; not part of test-integration
+test-headroom: $(TESTTIER) $(call released,$(BEFORE_RULES)) ## run large jobs under a memory limit, and compare reads with an earlier release; not part of test-integration
 	$(GO_TEST) -parallel $(JOBS) $(call packages,headroom) $(call tier,headroom) \
-		-before-jobs $(call released,$(BEFORE_JOBS)) -before-rules $(call released,$(BEFORE_RULES))
+		-before-rules $(call released,$(BEFORE_RULES))
 
 # Neither Debian nor conda-forge has the Collector. It is not optimized, because it is slow to compile.
 COLLECTOR := $(CACHE)/otelcol
@@ -499,7 +498,7 @@ compat-check: ## fail if a program that uses the documented Go API has changed s
 	[ -z "$$changed" ] || { echo "$$changed"; \
 		echo "These programs must work as they were in $(COMPAT_BASE). Restore them, or see $(COMPAT)/doc.go."; exit 1; }
 
-$(call released,$(sort $(RELEASED) $(RELEASE) $(BEFORE_JOBS) $(BEFORE_RULES))): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
+$(call released,$(sort $(RELEASED) $(RELEASE) $(BEFORE_RULES))): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
 	cd $(<D) && $(LAZY_GC) go build -buildvcs=false -ldflags=-w -o $@ ./cmd/strandline
 
 soak: setup $(TESTTIER) ## run the fault tests at full size; takes several hours

@@ -59,25 +59,6 @@ func (t *Tour) DataDir() string { return t.dataDir(firstNode) }
 
 func (t *Tour) dataDir(node string) string { return filepath.Join(t.Dir, node, "data") }
 
-// Run runs one of TourSteps until its work is done. It fails if a process exceeds the memory limit, a job fails,
-// a series is rejected or a query returns wrong samples.
-func (t *Tour) Run(ctx context.Context, name string) (StepResult, error) {
-	return t.run(ctx, name, (*stepRun).work)
-}
-
-// RunUntilKilled starts the servers of a step, and returns nil when one of them has exceeded the memory limit.
-// All of them are then killed.
-func (t *Tour) RunUntilKilled(ctx context.Context, name string) error {
-	_, err := t.run(ctx, name, func(_ *stepRun, ctx context.Context) error {
-		<-ctx.Done()
-		return ctx.Err()
-	})
-	if errors.Is(err, ErrMemoryLimit) {
-		return nil
-	}
-	return err
-}
-
 // stepRun is a step in progress.
 type stepRun struct {
 	*Tour
@@ -86,7 +67,9 @@ type stepRun struct {
 	result  StepResult
 }
 
-func (t *Tour) run(ctx context.Context, name string, work func(*stepRun, context.Context) error) (StepResult, error) {
+// Run runs one of TourSteps until its work is done. It fails if a process exceeds the memory limit, a job fails,
+// a series is rejected or a query returns wrong samples.
+func (t *Tour) Run(ctx context.Context, name string) (StepResult, error) {
 	i := slices.Index(TourSteps(), name)
 	if i < 0 {
 		return StepResult{}, fmt.Errorf("unknown step %q: use %s", name, strings.Join(TourSteps(), ", "))
@@ -104,7 +87,7 @@ func (t *Tour) run(ctx context.Context, name string, work func(*stepRun, context
 	if r.step.command != nil {
 		err = r.runCommand(ctx)
 	} else {
-		err = r.runServers(ctx, work)
+		err = r.runServers(ctx)
 	}
 	r.result.Duration = time.Since(began)
 	if err != nil {
@@ -113,7 +96,7 @@ func (t *Tour) run(ctx context.Context, name string, work func(*stepRun, context
 	return r.result, nil
 }
 
-func (r *stepRun) runServers(ctx context.Context, work func(*stepRun, context.Context) error) (err error) {
+func (r *stepRun) runServers(ctx context.Context) (err error) {
 	defer func() { err = r.stopServers(err) }()
 	if err := r.startServers(ctx); err != nil {
 		return err
@@ -126,7 +109,7 @@ func (r *stepRun) runServers(ctx context.Context, work func(*stepRun, context.Co
 	g.Go(func() error { return r.keepWriting(groupCtx, working) })
 	g.Go(func() error {
 		defer finish()
-		return work(r, groupCtx)
+		return r.work(groupCtx)
 	})
 	if err := cmp.Or(g.Wait(), r.checkServerMemory()); err != nil {
 		return err

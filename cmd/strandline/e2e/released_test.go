@@ -18,10 +18,9 @@ import (
 )
 
 // The binaries of earlier releases. The Makefile specifies their commits. Only the latest one may share a cluster with this
-// version, and only the tier headroom uses the others. TestFrozenData covers the data of all releases.
+// version, and only the tier headroom uses the other. TestFrozenData covers the data of all releases.
 var (
 	latest      = flag.String("latest", "", "binary of the latest release")
-	beforeJobs  = flag.String("before-jobs", "", "binary of a release without a memory budget for jobs")
 	beforeRules = flag.String("before-rules", "", "binary of a release without a memory budget for reads")
 )
 

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -81,4 +82,30 @@ func worstRuleGroups() (inputs []worstInput) {
 	add("many rules", 202, strings.Repeat("{alert: a, expr: a, labels: {a: b}},", 4000))
 	return append(inputs, worstInput{name: "rule groups", method: http.MethodGet, path: "/config/v1/rules", status: 200},
 		worstInput{name: "rule group deletion", method: http.MethodDelete, path: "/config/v1/rules/worst", status: 202})
+}
+
+// TestReleasedRuler stores a rule in a cluster whose nodes of the latest release are held below the feature level that stored
+// rules once required. Those nodes must evaluate it without the upgraded one.
+//
+//tier:released
+func TestReleasedRuler(t *testing.T) {
+	t.Parallel()
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, program, *latest}, more: spreadFlags(t)}
+	c.holdReleased(7)
+	c.place(t)
+	c.form(t)
+
+	storeGroup(t, c.nodes[1].base, "stored")
+	c.nodes[1].terminate(t)
+
+	stopped := time.Now()
+	await(t, "a result after the upgraded node has stopped", func() error {
+		query := fmt.Sprintf("timestamp(stored) > %d", stopped.Unix()+1)
+		results, err := instant(t.Context(), c.nodes[0].base, query, time.Now().UnixMilli())
+		if err == nil && len(results) == 0 {
+			return errors.New("no result")
+		}
+		return err
+	})
 }
