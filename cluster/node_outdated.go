@@ -28,7 +28,8 @@ const (
 
 // errOutdated follows the name of an outdated node.
 var errOutdated = errors.New("runs a version of strandline older than " + oldestPeerRelease +
-	", which cannot share a cluster with versions after " + oldestPeerRelease + "; upgrade all nodes to " + oldestPeerRelease + " first")
+	", which cannot share a cluster with versions after " + oldestPeerRelease + "; upgrade all nodes to " + oldestPeerRelease +
+	" first, or stop the older nodes and upgrade them together")
 
 // outdatedReason names an outdated node and the remedy.
 func outdatedReason(name string) error { return fmt.Errorf("node %s %w", name, errOutdated) }

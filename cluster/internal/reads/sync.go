@@ -243,7 +243,6 @@ func (svc *Service) handleSync(ctx context.Context, data []byte) ([]byte, error)
 	}
 	var groups []Replica
 	var ids []uint64
-	var shards []int
 	for len(d.B) > 0 {
 		s := d.Uvarint()
 		if s >= uint64(svc.opts.Replicas.Len()) || !svc.opts.Locator.Holds(int(s)) {
@@ -253,7 +252,8 @@ func (svc *Service) handleSync(ctx context.Context, data []byte) ([]byte, error)
 		if g == nil || svc.opts.Replicas.Shard(int(s)).Behind(layoutOf(ctx)) {
 			return nil, wire.ErrNoReplica
 		}
-		groups, ids, shards = append(groups, g), append(ids, s), append(shards, int(s))
+		groups = append(groups, g)
+		ids = append(ids, s)
 	}
 	if err := d.End(); err != nil {
 		return nil, err
