@@ -17,7 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
-// Decode decodes the body of a request. Of the rules, it validates only the metadata, which Parse omits.
+// Decode decodes the body of a request. It validates only the metadata of the rules, which Parse omits.
 //
 // mimirtool sends invalid YAML for an expression that starts with an empty or indented line. It also reports a rule with
 // empty labels or annotations as changed in every run, because responses omit empty mappings, as those of Mimir do.
