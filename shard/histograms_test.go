@@ -1,10 +1,12 @@
 package shard
 
 import (
+	"archive/tar"
 	"bytes"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -13,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
@@ -245,6 +248,31 @@ func blockBytes(r *pairReplica) (n int64) {
 	return n
 }
 
+// plainHistogramShard returns a shard that has the samples of TestHistogramConversionAndRollups in plain chunks, as they were
+// written below feature level 4.
+func plainHistogramShard(t *testing.T) *vfs.MemFS {
+	packed, err := os.ReadFile("testdata/plain-histograms.tar.zst")
+	require.NoError(t, err)
+	unpacked, err := zstd.NewReader(bytes.NewReader(packed))
+	require.NoError(t, err)
+	defer unpacked.Close()
+
+	mem := vfs.NewMem()
+	require.NoError(t, mem.MkdirAll("s"))
+	archive := tar.NewReader(unpacked)
+	for {
+		file, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			return mem
+		}
+		require.NoError(t, err)
+
+		data, err := io.ReadAll(archive)
+		require.NoError(t, err)
+		require.NoError(t, vfs.WriteFile(mem, "s/"+file.Name, data))
+	}
+}
+
 // Blocks with plain chunks are readable with and without their rollup files. Compaction converts
 // them, after which aligned queries use rollups.
 //
@@ -257,10 +285,11 @@ func TestHistogramConversionAndRollups(t *testing.T) {
 	r, win := w.replicas[1], model.Windows{First: hourMillis, Step: hourMillis, Width: hourMillis + 15_000, Count: 11, Need: model.NeedCounter}
 	w.advance(12 * 240)
 	w.now = 6 * hourMillis
-	w.maintain(r)
-	plain, files := blockBytes(r), rollupFiles(w.pairWorld, r)
 	w.must(r.Close())
+	r.fs = plainHistogramShard(t)
+	r.opts.FS = r.fs
 	w.open(r)
+	plain, files := blockBytes(r), rollupFiles(w.pairWorld, r)
 	if n := w.compareWindows(r, win, model.AllHistogramFields); n.direct != 2 || n.rolledUp != 0 || len(files) == 0 || r.Stats().RollupBytes[Hot] == 0 {
 		t.Fatalf("plain chunks: %+v, rollup files %v", n, files)
 	}
