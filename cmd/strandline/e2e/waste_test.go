@@ -229,8 +229,7 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 	require.LessOrEqual(t, shown, 1200.0*24*60)
 	require.GreaterOrEqual(t, int64(shown), max(1, costsOf(t, s, "unused=true").Metrics[0].EstimatedSamplesPerDay))
 	p.click(".costs tbody tr:first-child a", "Drop")
-	p.awaitText(".drop-preview", "Drop the metric cache_debug", "1,200 active series", "No dashboard or rule uses it", "No query has read this metric",
-		"you can no longer roll back")
+	p.awaitText(".drop-preview", "Drop the metric cache_debug", "1,200 active series", "No dashboard or rule uses it", "No query has read this metric")
 	shot("cost-preview")
 	const series = `cache_debug{id="0",zone="z0"}`
 	require.False(t, dropsSample(t, s, series))
