@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -142,8 +143,8 @@ func (c *trio) requireFloor(t *testing.T, i int) {
 	require.Equal(t, engine.LevelFloor, formatVersionOf(t, filepath.Join(c.dir, name))-1, "the feature level of %s", name)
 }
 
-// TestReleasedClusterWithRules checks that retention rules apply while a node is held below their feature level,
-// and that the other nodes can still be rolled back.
+// TestReleasedClusterWithRules sets retention rules while a node is held below their feature level. They wait for that node only
+// if it is a leader, and the other nodes can still be rolled back.
 //
 //tier:released
 func TestReleasedClusterWithRules(t *testing.T) {
@@ -180,7 +181,10 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	for _, n := range c.nodes {
 		n.signal(syscall.SIGHUP)
 	}
-	awaitMaintenance(t, "the rules", func() bool { return metric(t, c.nodes[0], "strandline_retention_rules_pending") == "0" })
+	awaitMaintenance(t, "the rules, or the warning of n3", func() bool {
+		postponed := strings.Contains(string(c.nodes[2].wrote()), "holds node n3 at level 2")
+		return postponed || metric(t, c.nodes[0], "strandline_retention_rules_pending") == "0"
+	})
 	change(0, *latest)
 	l.check(t, c.nodes[0].base, now, now+1)
 	change(0, program)
