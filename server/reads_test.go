@@ -74,7 +74,7 @@ func TestRoutesUseTheBudget(t *testing.T) {
 		/version status/walreplay features notifications/live status/flags rules alerts alertmanagers alert_delivery silences alerts/subscribe
 		/config/v1/rules /config/v1/rules/x rule_groups rule_group_versions slo/x slo_preview backfills backfills/x
 		alerts/subscribe/x health/circuits dashboards dashboards/x status/config status/self_metrics
-		status/tsdb/blocks status/top_queries status/drops openapi.yaml targets targets/metadata scrape_pools scrape_pools/config`), unqueued)
+		status/tsdb/blocks status/top_queries openapi.yaml targets targets/metadata scrape_pools scrape_pools/config`), unqueued)
 }
 
 func TestListingsHaveTheirOwnQueue(t *testing.T) {

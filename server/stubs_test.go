@@ -27,7 +27,7 @@ type stubFeature struct {
 
 func (f *stubFeature) Routes() []api.Route {
 	routes := routesOf([]Feature{
-		new(api.API), new(api.WasteHandlers), new(ingest.Handler), new(otlp.Handler), new(live.Server), new(dash.Dash),
+		new(api.API), new(ingest.Handler), new(otlp.Handler), new(live.Server), new(dash.Dash),
 		new(dashboards.Service), new(changes.Finder), new(alerts.Service), new(alertmanager.SilenceAPI), new(slo.API),
 		new(rules.API), new(rules.Backfills), rules.Ruler{},
 	})

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
@@ -47,13 +47,13 @@ The command uses the rules in effect on a running server, or those in the file g
 	return cmd
 }
 
-func (f *relabelFlags) preview(ctx context.Context, series []string) (*api.RelabelPreview, error) {
+func (f *relabelFlags) preview(ctx context.Context, series []string) (*ingest.RelabelPreview, error) {
 	if f.file == "" {
 		a, err := f.Query(ctx, "/api/v1/relabel/dry_run", url.Values{"series[]": series})
 		if err != nil {
 			return nil, err
 		}
-		p := &api.RelabelPreview{}
+		p := &ingest.RelabelPreview{}
 		return p, json.Unmarshal(a.Data, p)
 	}
 	data, err := textfile.Read(f.file)
@@ -64,10 +64,10 @@ func (f *relabelFlags) preview(ctx context.Context, series []string) (*api.Relab
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.file, err)
 	}
-	return api.PreviewRelabeling(c.WriteRelabelConfigs, series)
+	return ingest.PreviewRelabeling(c.WriteRelabelConfigs, nil, series)
 }
 
-func writeRelabeling(w io.Writer, p *api.RelabelPreview) error {
+func writeRelabeling(w io.Writer, p *ingest.RelabelPreview) error {
 	var b strings.Builder
 	if p.Rules == 0 {
 		b.WriteString("write-relabel-configs has no rules.\n")

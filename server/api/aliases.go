@@ -1,6 +1,10 @@
 package api
 
-import "github.com/strandline-db/strandline/server/internal/routing"
+import (
+	"time"
+
+	"github.com/strandline-db/strandline/server/internal/routing"
+)
 
 // The types with which a feature declares its routes. Their fields are documented in server/internal/routing.
 type (
@@ -18,6 +22,15 @@ type (
 
 // Public is the role of a route that requires no credentials.
 const Public = routing.Public
+
+// TruncatedWarning is the warning for a result that exceeds the parameter limit.
+const TruncatedWarning = routing.TruncatedWarning
+
+// MinTime returns the start of an open time range.
+func MinTime() time.Time { return routing.MinTime() }
+
+// MaxTime returns the end of an open time range.
+func MaxTime() time.Time { return routing.MaxTime() }
 
 // The kinds of admission.
 const (

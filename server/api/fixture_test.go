@@ -68,7 +68,7 @@ func newFixture(t *testing.T, opts *api.Options) *fixture {
 
 // serve passes a request to its handler, and reports whether the API declares its path.
 func serve(rc *fasthttp.RequestCtx, a *api.API) bool {
-	return routingtest.Serve(rc, a, a.NewWasteHandlers(nil, nil))
+	return routingtest.Serve(rc, a)
 }
 
 // fill loads a sample every 15 s from 1000 s to 1300 s into series of all kinds.

@@ -124,36 +124,6 @@ func TestTopQueries(t *testing.T) {
 	}
 }
 
-// TestMetricUsage: all stored metrics are listed, those first that nobody reads.
-func TestMetricUsage(t *testing.T) {
-	f := newFixture(t, nil)
-	f.ours(t, call{"GET", "query?query=up", ""}.request(t))
-	_, body := f.ours(t, call{"GET", "status/metric_usage", ""}.request(t))
-	var a struct {
-		Data struct {
-			Metrics []struct {
-				Metric         string
-				Queries, Rules int
-				LastQueried    *time.Time
-			}
-		}
-	}
-	if err := json.Unmarshal(body, &a); err != nil {
-		t.Fatal(err)
-	}
-	list := a.Data.Metrics
-	if len(list) != 7 || list[0].Metric != "ancient" || list[0].LastQueried != nil || list[0].Queries != 0 {
-		t.Fatalf("%s", body)
-	}
-	if last := list[6]; last.Metric != "up" || last.LastQueried == nil || last.Queries != 1 || last.Rules != 0 {
-		t.Errorf("%+v", last)
-	}
-	_, body = f.ours(t, call{"GET", "status/metric_usage?limit=1", ""}.request(t))
-	if !strings.Contains(string(body), `"metrics":[{"metric":"ancient","queries":0,"lastQueried":null,"rules":0,"lastByRules":null}]},"warnings":["results truncated`) {
-		t.Errorf("%s", body)
-	}
-}
-
 // still is a storage in which nothing changes.
 type still struct{ *querytest.Store }
 
@@ -180,36 +150,5 @@ func TestNoCache(t *testing.T) {
 		if body := string(rc.Response.Body()); !strings.Contains(body, x.want) {
 			t.Errorf("%q: %s, want %s", x.params, body, x.want)
 		}
-	}
-}
-
-// slowIndex is a storage in which each search for label values takes a minute.
-type slowIndex struct {
-	*querytest.Store
-	clock *clock.Manual
-}
-
-func (s slowIndex) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
-	s.clock.Advance(time.Minute)
-	return s.Store.LabelValues(ctx, name, req)
-}
-
-func TestMetricUsageReportsSkippedSelectors(t *testing.T) {
-	s := slowIndex{querytest.New(), clock.NewManual(time.Unix(0, 0))}
-	e, err := query.New(s, &query.Options{Clock: s.clock})
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := api.New(s, e, &api.Options{Clock: s.clock})
-	var body string
-	for _, target := range []string{`query?query={job="a"}`, `query?query={job="b"}`, `query?query={job="c"}`, "status/metric_usage"} {
-		s.clock.Advance(time.Hour)
-		var rc fasthttp.RequestCtx
-		rc.Request.SetRequestURI("/api/v1/" + target)
-		serve(&rc, a)
-		body = string(rc.Response.Body())
-	}
-	if !strings.Contains(body, `"since":"1970-01-01T02:00:00Z"`) {
-		t.Errorf("only the newest selector was resolved, so the usage is complete since the one before it: %s", body)
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// Drop is a Metric, a Label of that metric, or a Label of all metrics.
+type Drop = relabeler.Drop
+
 // Drops is a set of metrics and labels that are removed from new samples.
 type Drops = relabeler.Drops
 

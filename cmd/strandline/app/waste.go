@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/waste"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
@@ -41,5 +42,6 @@ func requiredLabels(c, initial *config.Config) map[string]string {
 func (s *services) extendWaste(o *waste.Options) {
 	if s.store.cluster != nil {
 		o.Cluster = s.store.cluster
+		o.Warnings = cluster.Warnings
 	}
 }

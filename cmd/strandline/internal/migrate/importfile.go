@@ -22,7 +22,6 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/transfer"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
@@ -119,9 +118,9 @@ func (m *importer) relabelRules(ctx context.Context) (_ []*relabel.Config, ok bo
 		slices.ContainsFunc(settings.Rules, func(r *relabel.Config) bool { return r == nil || r.Validate(commonmodel.UTF8Validation) != nil }) {
 		return nil, false
 	}
-	var drops []api.Drop
+	var drops []ingest.Drop
 	_ = m.reader.Get(ctx, "/api/v1/status/drops", nil, &drops) // Without a response, no drop is known.
-	return settings.Rules, !slices.ContainsFunc(drops, func(d api.Drop) bool { return d.Label != "" })
+	return settings.Rules, !slices.ContainsFunc(drops, func(d ingest.Drop) bool { return d.Label != "" })
 }
 
 // fileID returns a string that changes when a regular file is replaced or modified.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 )
 
@@ -58,8 +57,8 @@ func (s *Service) measure() {
 	close(s.mu.measured)
 }
 
-// Costs implements api.Waste.
-func (s *Service) Costs(ctx context.Context) (map[string]api.Cost, []string) {
+// Costs returns the cost of each metric in the whole cluster, with warnings if it is incomplete.
+func (s *Service) Costs(ctx context.Context) (map[string]Cost, []string) {
 	local := make(chan *nodeCosts, 1)
 	go func() { local <- s.localCosts(ctx) }()
 	nodes, errs := callCosts.OnOthers(ctx, s.o.Cluster, httpjson.NoQuery{})
@@ -71,8 +70,8 @@ func (s *Service) Costs(ctx context.Context) (map[string]api.Cost, []string) {
 }
 
 // sumCosts adds up the costs by node, where the empty name is this node.
-func sumCosts(nodes map[string]nodeCosts) (costs map[string]api.Cost, warnings []string) {
-	costs = map[string]api.Cost{}
+func sumCosts(nodes map[string]nodeCosts) (costs map[string]Cost, warnings []string) {
+	costs = map[string]Cost{}
 	var led []int
 	shards := 0
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
@@ -86,7 +85,7 @@ func sumCosts(nodes map[string]nodeCosts) (costs map[string]api.Cost, warnings [
 		led, shards = append(led, node.Led...), max(shards, node.Shards)
 		for metric, u := range node.Metrics {
 			c := costs[metric]
-			costs[metric] = api.Cost{Series: c.Series + u.Series, SamplesPerDay: c.SamplesPerDay + int64(math.Round(u.SamplesPerSecond*86400)), Bytes: c.Bytes + u.Bytes}
+			costs[metric] = Cost{Series: c.Series + u.Series, SamplesPerDay: c.SamplesPerDay + int64(math.Round(u.SamplesPerSecond*86400)), Bytes: c.Bytes + u.Bytes}
 		}
 	}
 	slices.Sort(led)

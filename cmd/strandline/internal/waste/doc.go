@@ -1,10 +1,14 @@
-// Package waste implements api.Waste: it finds what each metric costs and what uses it, and stores the drops.
+// Package waste finds what each metric costs and what uses it, and stores the drops. It serves their routes and the
+// relabeling dry run. The handlers charge the memory budget of the request.
 //
 // Each node saves the reads that its query engine has recorded to a file, and measures the shards that it leads
 // on request. A report adds up the results of all nodes, and names those that are missing.
 //
-// A drop is a replicated record with the key drops/HASH, whose value is an api.Drop in JSON. Every node watches
+// A drop is a replicated record with the key drops/HASH, whose value is a Drop in JSON. Every node watches
 // these records and passes them to its write path.
+//
+// The preview of a drop evaluates rules and panels twice, with query engines whose readers apply the drops to the
+// stored series (dropreader.go, compare.go).
 //
 // # Stale markers
 //

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/recordtable"
 )
@@ -23,7 +22,7 @@ const (
 // dropChange is the latest start or undo of a drop. It is stored together with the change itself, so that the
 // stale markers are written even if a node restarts or fails.
 type dropChange struct {
-	api.DropTarget
+	DropTarget
 	Undone bool      `json:"undone,omitempty"`
 	Time   time.Time `json:"time"`
 	Node   string    `json:"node,omitempty"` // that made the change; empty in standalone mode
@@ -32,7 +31,7 @@ type dropChange struct {
 var changeTable = recordtable.JSON[dropChange](changePrefix)
 
 func decodeDropChange(value []byte) (c dropChange, ok bool) {
-	ok = json.Unmarshal(value, &c) == nil && c.DropTarget != (api.DropTarget{})
+	ok = json.Unmarshal(value, &c) == nil && c.DropTarget != (DropTarget{})
 	return c, ok
 }
 
@@ -51,7 +50,7 @@ func (s *Service) nodeName() string {
 }
 
 // changeRecord returns the record for the start or undo of d.
-func (s *Service) changeRecord(d api.Drop, undone bool) model.Change {
+func (s *Service) changeRecord(d Drop, undone bool) model.Change {
 	key := changePrefix + strings.TrimPrefix(dropKey(d), dropPrefix)
 	put, _ := changeTable.Put(key, dropChange{DropTarget: d.DropTarget, Undone: undone, Time: d.Created, Node: s.nodeName()}) // cannot fail
 	return put

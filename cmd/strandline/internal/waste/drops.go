@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/recordtable"
@@ -29,9 +28,21 @@ const (
 	dropLease = time.Second
 )
 
-var dropTable = recordtable.JSON[api.Drop](dropPrefix)
+// DropTarget is a Metric, a Label of that metric, or a Label of all metrics. It gives Drop the name of its embedded field.
+type DropTarget = ingest.Drop
 
-func dropKey(d api.Drop) string {
+// Drop removes a metric or a label from new samples on every node.
+type Drop struct {
+	DropTarget
+	Created time.Time `json:"created"`
+	By      string    `json:"by,omitempty"` // the user or token
+	// Suspended is the reason why the drop has no effect: the configuration has changed and now requires the label.
+	Suspended string `json:"suspended,omitempty"`
+}
+
+var dropTable = recordtable.JSON[Drop](dropPrefix)
+
+func dropKey(d Drop) string {
 	return fmt.Sprintf("%s%x", dropPrefix, sha256.Sum256(fmt.Appendf(nil, "%q%q", d.Metric, d.Label)))
 }
 
@@ -47,10 +58,10 @@ type DropWatcher struct {
 		sync.Mutex                   // also keeps the calls of Set in order
 		store      model.RecordStore // nil until Watch
 		required   map[string]string
-		drops      []api.Drop   // immutable
+		drops      []Drop       // immutable
 		inEffect   ingest.Drops // nil until Watch
 		// observed has the time at which this node last started or stopped applying each drop.
-		observed map[api.DropTarget]time.Time
+		observed map[DropTarget]time.Time
 	}
 }
 
@@ -136,7 +147,7 @@ func (w *DropWatcher) apply(store model.RecordStore) {
 		}
 		w.mu.drops = append(w.mu.drops, d)
 	}
-	slices.SortStableFunc(w.mu.drops, func(a, b api.Drop) int { return b.Created.Compare(a.Created) })
+	slices.SortStableFunc(w.mu.drops, func(a, b Drop) int { return b.Created.Compare(a.Created) })
 	w.observeLocked(set)
 	w.Set(set)
 }
@@ -144,7 +155,7 @@ func (w *DropWatcher) apply(store model.RecordStore) {
 // observeLocked records which drops start or stop applying when set takes effect.
 func (w *DropWatcher) observeLocked(set ingest.Drops) {
 	if w.mu.inEffect == nil { // Before the restart, the configuration may have allowed the suspended drops.
-		w.mu.observed = map[api.DropTarget]time.Time{}
+		w.mu.observed = map[DropTarget]time.Time{}
 		w.mu.inEffect = ingest.Drops{}
 		for _, d := range w.mu.drops {
 			w.mu.inEffect[d.DropTarget] = true
@@ -168,7 +179,7 @@ func (w *DropWatcher) current() (drops ingest.Drops, loaded bool) {
 }
 
 // observe records that drops have started to apply. Watch must have loaded them.
-func (w *DropWatcher) observe(targets []api.DropTarget) {
+func (w *DropWatcher) observe(targets []DropTarget) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, target := range targets {
@@ -180,22 +191,22 @@ func (w *DropWatcher) observe(targets []api.DropTarget) {
 func (w *DropWatcher) observedChanges(maxAge time.Duration) (changes []dropChange) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.mu.observed, func(_ api.DropTarget, t time.Time) bool { return time.Since(t) >= maxAge })
+	maps.DeleteFunc(w.mu.observed, func(_ DropTarget, t time.Time) bool { return time.Since(t) >= maxAge })
 	for target, t := range w.mu.observed {
 		changes = append(changes, dropChange{DropTarget: target, Undone: !w.mu.inEffect[target], Time: t})
 	}
 	return changes
 }
 
-// Drops implements api.Waste. The newest drop is first.
-func (s *Service) Drops() []api.Drop {
+// Drops returns the stored drops, newest first. The caller must not change them.
+func (s *Service) Drops() []Drop {
 	s.o.Drops.mu.Lock()
 	defer s.o.Drops.mu.Unlock()
 	return s.o.Drops.mu.drops
 }
 
-// CheckDrop implements api.Waste.
-func (s *Service) CheckDrop(d api.Drop) error {
+// CheckDrop returns an error if the configuration does not permit a drop.
+func (s *Service) CheckDrop(d Drop) error {
 	s.o.Drops.mu.Lock()
 	defer s.o.Drops.mu.Unlock()
 	if reason := s.o.Drops.mu.required[d.Label]; reason != "" {
@@ -204,8 +215,8 @@ func (s *Service) CheckDrop(d api.Drop) error {
 	return nil
 }
 
-// AddDrop implements api.Waste. The drop is in effect on this node when it returns.
-func (s *Service) AddDrop(ctx context.Context, d api.Drop) error {
+// AddDrop stores a drop, unless it exists. The drop is in effect on this node when it returns.
+func (s *Service) AddDrop(ctx context.Context, d Drop) error {
 	if len(s.o.Storage.Records(dropPrefix)) >= maxDrops {
 		return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("the limit of %d drops is reached; undo some, or use write-relabel-configs", maxDrops)}
 	}
@@ -218,8 +229,8 @@ func (s *Service) AddDrop(ctx context.Context, d api.Drop) error {
 	return s.changed(ctx, "added a drop", d, err)
 }
 
-// RemoveDrop implements api.Waste. No node applies the drop to a write that arrives after it has returned.
-func (s *Service) RemoveDrop(ctx context.Context, d api.Drop) error {
+// RemoveDrop removes a drop. No node applies the drop to a write that arrives after it has returned.
+func (s *Service) RemoveDrop(ctx context.Context, d Drop) error {
 	if s.o.Cluster != nil { // also if the drop is not found, because this may be a retry
 		defer clock.Sleep(ctx, clock.Real{}, dropLease)
 	}
@@ -235,7 +246,7 @@ func (s *Service) RemoveDrop(ctx context.Context, d api.Drop) error {
 }
 
 // changed applies and logs a change, unless it has failed with err.
-func (s *Service) changed(ctx context.Context, message string, d api.Drop, err error) error {
+func (s *Service) changed(ctx context.Context, message string, d Drop, err error) error {
 	if err == nil {
 		s.o.Drops.apply(s.o.Storage)
 		s.o.Logger.InfoContext(ctx, message, "metric", d.Metric, "label", d.Label, "by", d.By)

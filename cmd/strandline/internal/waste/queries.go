@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/dashboards"
 )
 
@@ -18,13 +17,13 @@ import (
 const allOption = "$__all"
 
 // referenceQuery returns the query of a part of a reference, for the preview of a drop.
-func referenceQuery(p parser.Parser, part, text string) api.ReferenceQuery {
-	return api.ReferenceQuery{Part: part, Expr: evaluable(p, text), Reads: keySet{}.add(p, text).keys()}
+func referenceQuery(p parser.Parser, part, text string) ReferenceQuery {
+	return ReferenceQuery{Part: part, Expr: evaluable(p, text), Reads: keySet{}.add(p, text).keys()}
 }
 
 // dashboardQueries returns the queries of the panels, annotations and variables of a dashboard. A variable has its
 // default value, or matches any value if its values come from data.
-func dashboardQueries(p parser.Parser, d *dashboards.Dashboard) (list []api.ReferenceQuery) {
+func dashboardQueries(p parser.Parser, d *dashboards.Dashboard) (list []ReferenceQuery) {
 	values := d.ExampleValues(anyValue)
 	for _, name := range []string{"__interval", "__rate_interval", "__range"} {
 		values[name] = "5m" // A rate requires two samples.

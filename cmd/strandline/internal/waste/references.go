@@ -16,7 +16,6 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/rules"
@@ -42,26 +41,57 @@ var (
 	token = regexp.MustCompile(`(?:__name__\s*=~?\s*)?(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\x60[^\x60]*\x60)|\[[^\]]*\]|offset\s+\w+|[\w:]+`)
 )
 
+// Reference is a dashboard, rule or alert subscription.
+type Reference struct {
+	Kind string `json:"kind"` // dashboard, rule or subscription
+	Name string `json:"name"`
+	ID   string `json:"id,omitempty"` // of a dashboard or subscription, or the group of a rule
+	Team string `json:"team,omitempty"`
+
+	Reads []query.UsageKey `json:"-"`
+	Words []string         `json:"-"` // that may be label names; sorted
+	// AnyMetric is set for a dashboard with a variable that offers all metrics. Reads does not include them.
+	AnyMetric bool `json:"-"`
+
+	Queries    []ReferenceQuery `json:"-"`
+	Evaluation Evaluation       `json:"-"`
+	Records    string           `json:"-"` // the metric that a recording rule writes
+}
+
+// Evaluation specifies how the queries of a Reference are evaluated.
+type Evaluation struct {
+	Scope *scope.Scope // nil for all series
+	// Rewritten is evaluated in place of the query of a rule, because a team's rules can read its results differently.
+	Rewritten string
+}
+
+// ReferenceQuery is a query of a Reference.
+type ReferenceQuery struct {
+	Part  string // of a dashboard, such as "panel Disk usage"
+	Expr  string // without variables; empty if the query cannot be evaluated
+	Reads []query.UsageKey
+}
+
 // referenceCache avoids parsing unchanged dashboards and rules again. Its mutex also limits the memory for parsing.
 type referenceCache struct {
 	mu     sync.Mutex
-	byText map[[sha256.Size]byte]api.Reference
+	byText map[[sha256.Size]byte]Reference
 }
 
-// References implements api.Waste.
-func (s *Service) References(ctx context.Context) (list []api.Reference, warnings []string) {
+// References returns the dashboards and rules, with warnings if some are missing. The caller must not change them.
+func (s *Service) References(ctx context.Context) (list []Reference, warnings []string) {
 	c, p := &s.references, s.o.Query.Parser()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	current := map[[sha256.Size]byte]api.Reference{}
-	add := func(kind, team, id, text string, within api.Evaluation, parse func() api.Reference) {
+	current := map[[sha256.Size]byte]Reference{}
+	add := func(kind, team, id, text string, within Evaluation, parse func() Reference) {
 		hash := sha256.Sum256([]byte(text))
 		r, ok := c.byText[hash]
 		if !ok && ctx.Err() != nil {
 			return
 		} else if !ok {
 			r = parse()
-			r.Words = api.Words(text)
+			r.Words = wordsOf(text)
 		}
 		current[hash] = r
 		r.Kind, r.Team, r.ID = kind, team, id
@@ -69,7 +99,7 @@ func (s *Service) References(ctx context.Context) (list []api.Reference, warning
 		list = append(list, r)
 	}
 	err := s.o.Dashboards(func(team, id string, text []byte) {
-		add("dashboard", team, id, string(text), api.Evaluation{Scope: s.teamScope(ctx, team)}, func() api.Reference { return dashboardReference(p, id, text) })
+		add("dashboard", team, id, string(text), Evaluation{Scope: s.teamScope(ctx, team)}, func() Reference { return dashboardReference(p, id, text) })
 	})
 	if err != nil {
 		warnings = append(warnings, fmt.Sprintf("some dashboards could not be checked for the metrics that they use: %v", err))
@@ -81,16 +111,16 @@ func (s *Service) References(ctx context.Context) (list []api.Reference, warning
 			access = &auth.Access{}
 		}
 		for _, r := range g.Rules {
-			within := api.Evaluation{Scope: access.For(r.Query).Reads, Rewritten: r.ExpressionFor(access)}
+			within := Evaluation{Scope: access.For(r.Query).Reads, Rewritten: r.ExpressionFor(access)}
 			text := fmt.Sprintln(r.Name, r.Alerting, r.Query, r.Labels, r.Annotations)
-			add("rule", team, g.Name, text, within, func() api.Reference { return ruleReference(p, &r) })
+			add("rule", team, g.Name, text, within, func() Reference { return ruleReference(p, &r) })
 		}
 	}
 	s.o.Subscriptions(func(team, id, name, expr string) {
 		access := cmp.Or(s.o.SubscriptionAccess(id), &auth.Access{})
-		add("subscription", team, id, fmt.Sprintln(name, expr), api.Evaluation{Scope: access.For(expr).Reads}, func() api.Reference {
+		add("subscription", team, id, fmt.Sprintln(name, expr), Evaluation{Scope: access.For(expr).Reads}, func() Reference {
 			q := referenceQuery(p, "", expr)
-			return api.Reference{Name: name, Reads: q.Reads, Queries: []api.ReferenceQuery{q}}
+			return Reference{Name: name, Reads: q.Reads, Queries: []ReferenceQuery{q}}
 		})
 	})
 	c.byText = current
@@ -114,8 +144,8 @@ func (s *Service) teamScope(request context.Context, team string) *scope.Scope {
 	return access.Reads
 }
 
-func ruleReference(p parser.Parser, r *rules.Spec) api.Reference {
-	ref := api.Reference{Name: r.Name, Reads: ruleReads(p, r).keys(), Queries: []api.ReferenceQuery{referenceQuery(p, "", r.Query)}}
+func ruleReference(p parser.Parser, r *rules.Spec) Reference {
+	ref := Reference{Name: r.Name, Reads: ruleReads(p, r).keys(), Queries: []ReferenceQuery{referenceQuery(p, "", r.Query)}}
 	if !r.Alerting {
 		ref.Records = r.Name
 	}
@@ -135,14 +165,14 @@ func ruleReads(p parser.Parser, r *rules.Spec) keySet {
 	return reads
 }
 
-func dashboardReference(p parser.Parser, id string, text []byte) api.Reference {
+func dashboardReference(p parser.Parser, id string, text []byte) Reference {
 	d, err := dashboards.Parse(id, text)
 	if err != nil {
-		return api.Reference{Name: id, Reads: keySet{}.addWords(string(text)).keys()}
+		return Reference{Name: id, Reads: keySet{}.addWords(string(text)).keys()}
 	}
 	reads := dashboardReads(p, d)
 	anyMetric := reads.addOffered(p, d)
-	return api.Reference{Name: d.Title, Reads: reads.keys(), AnyMetric: anyMetric, Queries: dashboardQueries(p, d)}
+	return Reference{Name: d.Title, Reads: reads.keys(), AnyMetric: anyMetric, Queries: dashboardQueries(p, d)}
 }
 
 // dashboardReads returns what the panels, variables and annotations of a dashboard read.
@@ -228,7 +258,7 @@ func (set keySet) addSelectors(selectors ...[]*labels.Matcher) keySet {
 
 // addWords treats every word as a metric name, because an invalid query may be corrected later.
 func (set keySet) addWords(text string) keySet {
-	for _, word := range slices.Concat(api.Words(text), quotedName.FindAllString(text, -1)) {
+	for _, word := range slices.Concat(wordsOf(text), quotedName.FindAllString(text, -1)) {
 		set[query.UsageKey{Metric: strings.Clone(word)}] = true
 	}
 	return set

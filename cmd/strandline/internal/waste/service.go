@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/prometheus/model/relabel"
+
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
@@ -13,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -25,7 +28,7 @@ type Storage interface {
 	UsageByMetric(ctx context.Context) (*engine.MetricUsage, error)
 }
 
-// Options are the dependencies of a Service. All are required, except Cluster in standalone mode.
+// Options are the dependencies of a Service. All are required unless stated otherwise. Cluster is nil in standalone mode.
 type Options struct {
 	Storage Storage
 	Query   *query.Engine
@@ -34,6 +37,14 @@ type Options struct {
 	File    string // in which the usage is saved
 	Logger  *slog.Logger
 	Drops   *DropWatcher
+	// QueryReader has the series that queries read.
+	QueryReader model.Reader
+	// Warnings returns the warnings about data that the reads of a request have omitted. Default: model.Omitted.
+	Warnings func(context.Context) []string
+	// Relabeling returns the write relabeling rules in effect. It is optional.
+	Relabeling func() []*relabel.Config
+	// Clock is the time of requests. Default: the system clock.
+	Clock clock.Clock
 	// Reader and Appender access all shards, without HA deduplication, relabeling or drops.
 	Reader   model.Reader
 	Appender ingest.Appender
@@ -47,7 +58,7 @@ type Options struct {
 	SubscriptionAccess func(id string) *auth.Access              // see alerts.Service.AccessOf
 }
 
-// Service implements api.Waste.
+// Service serves the routes for metric costs, metric usage, drops and the relabeling dry run.
 type Service struct {
 	o      Options
 	ctx    context.Context // canceled by Close
@@ -69,6 +80,14 @@ type Service struct {
 
 // Open restores the saved usage, and saves it in the background until Close.
 func Open(o Options) *Service {
+	if o.Warnings == nil {
+		o.Warnings = model.Omitted
+	}
+	if o.Clock == nil {
+		o.Clock = clock.Real{}
+	}
+	o.QueryReader = query.Scoped(o.QueryReader)
+
 	s := &Service{o: o}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.load()

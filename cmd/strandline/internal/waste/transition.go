@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -70,7 +69,7 @@ func (t *transition) metrics(ctx context.Context, r model.Reader) ([]string, err
 }
 
 // resumedDrops returns the drops of labels that recent series still have. Only such drops can be suspended.
-func (t *transition) resumedDrops(ctx context.Context, r model.Reader) (resumed []api.DropTarget, _ error) {
+func (t *transition) resumedDrops(ctx context.Context, r model.Reader) (resumed []DropTarget, _ error) {
 	for d := range t.drops {
 		if d.Label == "" {
 			continue
@@ -188,7 +187,7 @@ func (t *transition) lacksRestoredLabel(ls labels.Labels) bool {
 // droppedAt returns the time at which a metric was dropped, or the start of the range if that was not recently.
 func (t *transition) droppedAt(metric string) int64 {
 	for _, c := range t.changes {
-		if c.DropTarget == (api.DropTarget{Metric: metric}) {
+		if c.DropTarget == (DropTarget{Metric: metric}) {
 			return c.Time.UnixMilli()
 		}
 	}
@@ -266,7 +265,12 @@ func (s *search) each(ctx context.Context, fn func(model.Series, labels.Labels) 
 	for _, name := range s.metrics {
 		reqs = append(reqs, s.request(labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, name)))
 	}
-	streams, err := model.SelectStreams(ctx, s.reader, reqs, "")
+	return eachSeries(ctx, s.reader, reqs, fn)
+}
+
+// eachSeries calls fn for each series that the requests select, without holding all of them in memory.
+func eachSeries(ctx context.Context, r model.Reader, reqs []*model.SelectRequest, fn func(model.Series, labels.Labels) error) error {
+	streams, err := model.SelectStreams(ctx, r, reqs, "")
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/query/querytest"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -46,7 +45,7 @@ func storeOf(t *testing.T, series samples) *querytest.Store {
 func TestStaleMarkersOfDrops(t *testing.T) {
 	at := time.UnixMilli(250)
 	start := func(metric, label string) dropChange {
-		return dropChange{DropTarget: api.DropTarget{Metric: metric, Label: label}, Time: at}
+		return dropChange{DropTarget: DropTarget{Metric: metric, Label: label}, Time: at}
 	}
 	undo := func(metric, label string) dropChange {
 		c := start(metric, label)
@@ -120,7 +119,7 @@ func TestStaleMarkersOfDrops(t *testing.T) {
 
 func TestSuspendedDropEndsNoSeries(t *testing.T) {
 	now := time.UnixMilli(250)
-	changes := []dropChange{{DropTarget: api.DropTarget{Label: "a"}, Time: now}}
+	changes := []dropChange{{DropTarget: DropTarget{Label: "a"}, Time: now}}
 	metrics, err := newTransition(nil, changes, now, time.Minute).metrics(t.Context(), storeOf(t, samples{`m{a="1"}`: {200}, `m`: {300}}))
 	require.NoError(t, err)
 	require.Empty(t, metrics)
@@ -141,7 +140,7 @@ func FuzzDropChange(f *testing.F) {
 
 func TestDropsThatARestartHasResumed(t *testing.T) {
 	store := storeOf(t, samples{`m{a="1",b="1"}`: {200}, `n`: {200}, `ALERTS{c="1"}`: {200}})
-	resumed := []api.DropTarget{{Label: "a"}, {Metric: "m", Label: "b"}}
+	resumed := []DropTarget{{Label: "a"}, {Metric: "m", Label: "b"}}
 	drops := ingest.Drops{resumed[0]: true, resumed[1]: true, {Metric: "n", Label: "b"}: true, {Label: "c"}: true, {Metric: "n"}: true}
 	found, err := newTransition(drops, nil, time.UnixMilli(250), time.Minute).resumedDrops(t.Context(), store)
 	require.NoError(t, err)

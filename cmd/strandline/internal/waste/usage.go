@@ -115,7 +115,7 @@ func (s *Service) localUsage() query.UsageSnapshot {
 	return u
 }
 
-// Usage implements api.Waste.
+// Usage returns the reads that each node has recorded, and the error of each node that is missing.
 func (s *Service) Usage(ctx context.Context) ([]query.UsageSnapshot, map[string]error) {
 	peers, missing := callUsage.OnOthers(ctx, s.o.Cluster, httpjson.NoQuery{})
 	return append(slices.Collect(maps.Values(peers)), s.localUsage()), missing

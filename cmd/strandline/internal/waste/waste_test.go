@@ -17,7 +17,6 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -176,7 +175,7 @@ func TestSumCostsChecksShards(t *testing.T) {
 		return nodeCosts{MetricUsage: engine.MetricUsage{Led: led, Shards: 3, Metrics: map[string]engine.Usage{"m": {Series: 1, SamplesPerSecond: 0.5, Bytes: 7}}}}
 	}
 	costs, warnings := sumCosts(map[string]nodeCosts{"": node(0, 2), "n2": node(1), "n3": {Error: "down"}})
-	require.Equal(t, api.Cost{Series: 2, SamplesPerDay: 86400, Bytes: 14}, costs["m"])
+	require.Equal(t, Cost{Series: 2, SamplesPerDay: 86400, Bytes: 14}, costs["m"])
 	require.Empty(t, warnings, "n3 leads no shards")
 	_, warnings = sumCosts(map[string]nodeCosts{"": node(0, 2), "n2": {Error: "down"}})
 	require.Equal(t, []string{"the costs omit any shards that node n2 leads: down"}, warnings)

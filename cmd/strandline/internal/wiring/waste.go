@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/waste"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -14,7 +13,6 @@ import (
 type wasteFeature struct {
 	FeatureDefaults
 	*waste.Service
-	*api.WasteHandlers
 }
 
 func (f *wasteFeature) Stop() error {
@@ -26,6 +24,7 @@ func (f *wasteFeature) Stop() error {
 func (f *wasteFeature) Start(c *Core) error {
 	o := waste.Options{Storage: c.documents(), Query: c.Query, FS: vfs.OS{}, File: filepath.Join(c.o.Dir, "metric-usage.json"),
 		Logger: c.o.Log, Drops: c.Drops, Reader: c.stored, Appender: c.documents(),
+		QueryReader: c.Reader, Relabeling: c.ext.RelabelConfigs, Clock: c.o.Clock,
 		RuleAccess:         func(o *rules.Origin) (*auth.Access, error) { return c.Rules.Catalog.AccessOf(o) },
 		OwnerAccess:        c.HTTP.AccessOf,
 		SubscriptionAccess: func(id string) *auth.Access { return c.Rules.Alerts.AccessOf(id) },
@@ -34,7 +33,6 @@ func (f *wasteFeature) Start(c *Core) error {
 		Rules:              func() []rules.GroupSpec { return append(c.Rules.Catalog.Groups(), c.Rules.Catalog.InactiveGroups()...) },
 	}
 	f.Service = waste.Open(*extend(c.ext.Waste, &o))
-	f.WasteHandlers = c.API.NewWasteHandlers(f.Service, c.ext.RelabelConfigs)
 	return nil
 }
 

@@ -36,7 +36,7 @@ func FuzzForm(f *testing.F) {
 			req.SetBodyString(form)
 		}
 		req.CopyTo(&rc.Request)
-		if routingtest.Serve(&rc, a, a.NewWasteHandlers(nil, nil)) && rc.Response.StatusCode() == http.StatusInternalServerError {
+		if routingtest.Serve(&rc, a) && rc.Response.StatusCode() == http.StatusInternalServerError {
 			t.Errorf("%s", rc.Response.Body())
 		}
 	})

@@ -1,7 +1,6 @@
-package wasteapi
+package ingest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/server/internal/relabeler"
-	"github.com/strandline-db/strandline/server/internal/routing"
 )
 
 // maxRelabelInput is the maximum total size of the series of a relabeling dry run, in bytes.
@@ -42,7 +40,7 @@ type RelabelStep struct {
 }
 
 // PreviewRelabeling applies validated rules, and then the drops, to series such as `up{job="node"}`.
-func PreviewRelabeling(rules []*relabel.Config, drops relabeler.Drops, series []string) (*RelabelPreview, error) {
+func PreviewRelabeling(rules []*relabel.Config, drops Drops, series []string) (*RelabelPreview, error) {
 	if len(series) == 0 {
 		return nil, errors.New(`specify at least one series, such as up{job="node"}`)
 	}
@@ -76,7 +74,7 @@ func PreviewRelabeling(rules []*relabel.Config, drops relabeler.Drops, series []
 	return out, nil
 }
 
-func relabelSeries(rules relabeler.Rules, drops relabeler.Drops, ls labels.Labels) RelabeledSeries {
+func relabelSeries(rules relabeler.Rules, drops Drops, ls labels.Labels) RelabeledSeries {
 	s := RelabeledSeries{Input: ls.String(), Steps: []RelabelStep{}}
 	ls, err := rules.Evaluate(ls, func(i int, after labels.Labels) {
 		step := RelabelStep{Rule: i + 1, Action: string(rules[i].Action)}
@@ -104,17 +102,4 @@ func relabelSeries(rules relabeler.Rules, drops relabeler.Drops, ls labels.Label
 		s.Output = ls.String()
 	}
 	return s
-}
-
-// relabelDryRun shows what the rules and drops in effect do to the given series.
-func (h *Handlers) relabelDryRun(_ context.Context, params routing.Params) (any, error) {
-	var rules []*relabel.Config
-	if h.o.Relabeling != nil {
-		rules = h.o.Relabeling()
-	}
-	v, err := PreviewRelabeling(rules, h.drops(), params.All("series[]"))
-	if err != nil {
-		return nil, routing.BadParam("series[]", err)
-	}
-	return v, nil
 }

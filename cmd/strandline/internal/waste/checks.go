@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"cmp"
@@ -10,7 +10,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -30,20 +30,20 @@ type dropCheck struct {
 }
 
 // checkDrop compares the queries of the references that read any of the metrics, with and without d.
-func (h *Handlers) checkDrop(ctx context.Context, d Drop, existing relabeler.Drops, names []string, references []dropReference) ([]dropCheck, error) {
-	checks, err := h.listChecks(ctx, names, references)
+func (s *Service) checkDrop(ctx context.Context, d Drop, existing ingest.Drops, names []string, references []dropReference) ([]dropCheck, error) {
+	checks, err := s.listChecks(ctx, names, references)
 	if err != nil {
 		return nil, err
 	}
-	c, err := newComparer(h.o.Reader, h.o.Query.Options(), existing, d.DropTarget, h.o.Clock.Now())
+	c, err := newComparer(s.o.QueryReader, s.o.Query.Options(), existing, d.DropTarget, s.o.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
-	maxTime := min(maxCheckTime, h.o.Query.Options().Timeout/2)
+	maxTime := min(maxCheckTime, s.o.Query.Options().Timeout/2)
 	if err := c.compareAll(ctx, checks, maxTime); err != nil {
 		return nil, err
 	}
-	indirect, err := h.indirectChecks(ctx, checks)
+	indirect, err := s.indirectChecks(ctx, checks)
 	if err != nil {
 		return nil, err
 	}
@@ -87,8 +87,8 @@ func (c *comparer) compareAll(ctx context.Context, checks []dropCheck, maxTime t
 
 // listChecks returns the queries that read any of the metrics, with an outcome for those that cannot be evaluated.
 // Dashboards are last, so that the time limit affects them instead of alerts.
-func (h *Handlers) listChecks(ctx context.Context, names []string, references []dropReference) ([]dropCheck, error) {
-	finder := h.newMetricFinder(names)
+func (s *Service) listChecks(ctx context.Context, names []string, references []dropReference) ([]dropCheck, error) {
+	finder := s.newMetricFinder(names)
 	rules := []dropCheck{}
 	var dashboards []dropCheck
 	for _, r := range references {
@@ -121,7 +121,7 @@ func (h *Handlers) listChecks(ctx context.Context, names []string, references []
 
 // indirectChecks returns the dashboards and rules that depend on a recording rule whose results change, directly or
 // through other recording rules. They cannot be compared, because they read the stored results.
-func (h *Handlers) indirectChecks(ctx context.Context, direct []dropCheck) (checks []dropCheck, _ error) {
+func (s *Service) indirectChecks(ctx context.Context, direct []dropCheck) (checks []dropCheck, _ error) {
 	changed := map[string]bool{}
 	for _, c := range direct {
 		if c.Records != "" && c.Outcome != outcomeUnchanged && c.Outcome != outcomeUnchecked {
@@ -131,7 +131,7 @@ func (h *Handlers) indirectChecks(ctx context.Context, direct []dropCheck) (chec
 	listed := map[[4]string]bool{}
 	for names := slices.Sorted(maps.Keys(changed)); len(names) > 0; {
 		var next []string
-		_, err := h.eachReference(ctx, names, func(r *Reference, metrics map[int]bool) { // The preview already has its warnings.
+		_, err := s.eachReference(ctx, names, func(r *Reference, metrics map[int]bool) { // The preview already has its warnings.
 			key := [4]string{r.Kind, r.Team, r.ID, r.Name}
 			if len(metrics) == 0 || listed[key] {
 				return

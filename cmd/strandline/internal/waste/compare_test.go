@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
-	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -30,7 +30,7 @@ func TestCompareWithDrop(t *testing.T) {
 	store := querytest.New()
 	_, err := store.Append(t.Context(), b)
 	require.NoError(t, err)
-	compare := func(existing relabeler.Drops, drop DropTarget, expr string) comparison {
+	compare := func(existing ingest.Drops, drop DropTarget, expr string) comparison {
 		c, err := newComparer(store, query.Options{}, existing, drop, now)
 		require.NoError(t, err)
 		return c.compare(t.Context(), expr)
@@ -39,7 +39,7 @@ func TestCompareWithDrop(t *testing.T) {
 	fstype := DropTarget{Metric: "avail", Label: "fstype"}
 	require.Equal(t, comparison{Outcome: outcomeEmpty, SeriesBefore: 1, Example: &changeExample{Series: `{fstype="ext4", host="a"}`, Before: "0.02"}},
 		compare(nil, fstype, `avail / size < 0.1`), "an alert that is firing")
-	require.Equal(t, outcomeSeries, compare(relabeler.Drops{fstype: true}, DropTarget{Metric: "size", Label: "fstype"}, `avail / size`).Outcome,
+	require.Equal(t, outcomeSeries, compare(ingest.Drops{fstype: true}, DropTarget{Metric: "size", Label: "fstype"}, `avail / size`).Outcome,
 		"a second drop repairs the join")
 
 	for _, c := range []struct {

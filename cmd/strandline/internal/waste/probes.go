@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"github.com/prometheus/prometheus/promql/parser"

@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
-	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -24,11 +24,11 @@ const (
 // label names, label values or exemplars, which PromQL does not read.
 type dropReader struct {
 	model.Reader // hides the optional interfaces, which would bypass SelectAll
-	drops        relabeler.Drops
+	drops        ingest.Drops
 	labels       map[string]bool // that are dropped from any metric
 }
 
-func newDropReader(r model.Reader, drops relabeler.Drops) *dropReader {
+func newDropReader(r model.Reader, drops ingest.Drops) *dropReader {
 	d := &dropReader{Reader: r, drops: drops, labels: map[string]bool{}}
 	for drop, inEffect := range drops {
 		if inEffect && drop.Label != "" {

@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -68,46 +68,40 @@ type metricUsageList struct {
 }
 
 // metricUsage lists the stored metrics, least recently read first.
-func (h *Handlers) metricUsage(ctx context.Context, params routing.Params) (any, error) {
+func (s *Service) metricUsage(ctx context.Context, params api.Params) (any, error) {
 	limit, err := params.Limit()
 	if err != nil {
 		return nil, err
 	}
-	names, err := h.metricNames(ctx, nil)
+	names, err := s.metricNames(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	list, warnings, err := h.sumUsage(ctx, names)
+	list, warnings, err := s.sumUsage(ctx, names)
 	if err != nil {
 		return nil, err
 	}
 	sort.SliceStable(list.Metrics, func(i, j int) bool { return list.Metrics[i].last.Before(list.Metrics[j].last) })
 	if limit > 0 && len(list.Metrics) > limit {
 		list.Metrics = list.Metrics[:limit]
-		warnings = slices.Insert(warnings, 0, routing.TruncatedWarning)
+		warnings = slices.Insert(warnings, 0, api.TruncatedWarning)
 	}
-	return routing.Result{Data: list, Warnings: warnings}, nil
+	return api.Result{Data: list, Warnings: warnings}, nil
 }
 
 // metricNames returns the sorted names of the stored metrics that have a matching series.
-func (h *Handlers) metricNames(ctx context.Context, ms []*labels.Matcher) ([]string, error) {
-	return h.o.Reader.LabelValues(ctx, commonmodel.MetricNameLabel, &model.SelectRequest{MinT: routing.MinTime().UnixMilli(), MaxT: routing.MaxTime().UnixMilli(), Matchers: ms})
+func (s *Service) metricNames(ctx context.Context, ms []*labels.Matcher) ([]string, error) {
+	return s.o.QueryReader.LabelValues(ctx, commonmodel.MetricNameLabel, &model.SelectRequest{MinT: api.MinTime().UnixMilli(), MaxT: api.MaxTime().UnixMilli(), Matchers: ms})
 }
 
 // sumUsage returns the usage of the metrics on all nodes, in the order of names, which must be sorted. It
 // returns a warning for each node that is missing.
-func (h *Handlers) sumUsage(ctx context.Context, names []string) (list *metricUsageList, warnings []string, _ error) {
+func (s *Service) sumUsage(ctx context.Context, names []string) (list *metricUsageList, warnings []string, _ error) {
 	if err := budget.Of(ctx).Reserve(int64(len(names)) * metricRowBytes); err != nil {
 		return nil, nil, err
 	}
-	list = &metricUsageList{Node: h.o.Node, MissingNodes: []string{}, Metrics: make([]metricUsage, len(names))}
-	var nodes []query.UsageSnapshot
-	var missing map[string]error
-	if h.o.Source != nil {
-		nodes, missing = h.o.Source.Usage(ctx)
-	} else {
-		nodes = append(nodes, h.o.Query.UsageSnapshot())
-	}
+	list = &metricUsageList{Node: s.nodeName(), MissingNodes: []string{}, Metrics: make([]metricUsage, len(names))}
+	nodes, missing := s.Usage(ctx)
 	for _, node := range slices.Sorted(maps.Keys(missing)) {
 		list.MissingNodes = append(list.MissingNodes, node)
 		warnings = append(warnings, fmt.Sprintf("the usage omits the queries and rules of node %s, so a metric without reads may be in use: %v", node, missing[node]))
@@ -134,14 +128,14 @@ func (h *Handlers) sumUsage(ctx context.Context, names []string) (list *metricUs
 	newestFirst := slices.SortedFunc(maps.Keys(bySelector), func(x, y string) int {
 		return cmp.Or(bySelector[y].Last().Compare(bySelector[x].Last()), strings.Compare(x, y))
 	})
-	start := h.o.Clock.Now()
+	start := s.o.Clock.Now()
 	for n, selector := range newestFirst {
 		last := bySelector[selector].Last().UTC()
-		if n == maxUsageSelectors || n > 0 && h.o.Clock.Now().Sub(start) > maxSelectorTime {
+		if n == maxUsageSelectors || n > 0 && s.o.Clock.Now().Sub(start) > maxSelectorTime {
 			list.Since = laterUTC(list.Since, last)
 			break
 		}
-		err := h.eachMatch(ctx, names, selector, func(i int) {
+		err := s.eachMatch(ctx, names, selector, func(i int) {
 			if m := &list.Metrics[i]; m.MatchedBy == "" {
 				m.MatchedBy = fmt.Sprintf("%.200s", selector)
 				m.LastMatched = last
@@ -163,13 +157,13 @@ func laterUTC(a, b time.Time) time.Time {
 }
 
 // eachMatch calls fn with the index in names of each metric that the Selector of a query.UsageKey matches.
-func (h *Handlers) eachMatch(ctx context.Context, names []string, selector string, fn func(int)) error {
+func (s *Service) eachMatch(ctx context.Context, names []string, selector string, fn func(int)) error {
 	ctx, read := budget.Part(ctx)
 	defer read.Close()
 	if _, err := read.ReserveParse(query.ParsedBytes(selector)); err != nil || ctx.Err() != nil {
 		return cmp.Or(err, context.Cause(ctx))
 	}
-	ms, err := h.o.Query.Parser().ParseMetricSelector(selector)
+	ms, err := s.o.Query.Parser().ParseMetricSelector(selector)
 	if err != nil { // Remote read accepts matchers that PromQL cannot express. They may match any metric.
 		ms = nil
 	}
@@ -181,7 +175,7 @@ func (h *Handlers) eachMatch(ctx context.Context, names []string, selector strin
 		}
 		return nil
 	}
-	matches, err := h.metricNames(ctx, ms)
+	matches, err := s.metricNames(ctx, ms)
 	for _, name := range matches {
 		if i, ok := slices.BinarySearch(names, name); ok {
 			fn(i)

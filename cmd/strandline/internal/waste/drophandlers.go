@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"cmp"
@@ -16,9 +16,9 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/internal/relabeler"
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -34,25 +34,11 @@ const (
 	stringBytes = 24
 )
 
-// DropTarget is a Metric, a Label of that metric, or a Label of all metrics.
-type DropTarget = relabeler.Drop
-
-// Drop removes a metric or a label from new samples on every node.
-type Drop struct {
-	DropTarget
-	Created time.Time `json:"created"`
-	By      string    `json:"by,omitempty"` // the user or token
-	// Suspended is the reason why the drop has no effect: the configuration has changed and now requires the label.
-	Suspended string `json:"suspended,omitempty"`
-}
-
 // dropOf returns the drop that a request specifies.
-func (h *Handlers) dropOf(params routing.Params) (Drop, error) {
-	d := Drop{DropTarget: DropTarget{Metric: params.Get("metric"), Label: params.Get("label")}, Created: h.o.Clock.Now().UTC().Truncate(time.Millisecond), By: auth.Of(params.Request).Name}
+func (s *Service) dropOf(params api.Params) (Drop, error) {
+	d := Drop{DropTarget: DropTarget{Metric: params.Get("metric"), Label: params.Get("label")}, Created: s.o.Clock.Now().UTC().Truncate(time.Millisecond), By: auth.Of(params.Request).Name}
 	var err error
 	switch {
-	case h.o.Source == nil:
-		err = errNoWaste
 	case d.Metric == "" && d.Label == "" || len(params.All("metric")) > 1 || len(params.All("label")) > 1:
 		err = errors.New("specify one metric, one label, or one of each")
 	case len(params.All("metric")) == 1 && d.Metric == "" || len(params.All("label")) == 1 && d.Label == "": // It would drop more than intended.
@@ -63,45 +49,30 @@ func (h *Handlers) dropOf(params routing.Params) (Drop, error) {
 		err = errors.New("metric must be one metric name, not a selector or a pattern; use write-relabel-configs for those")
 	case d.Label == commonmodel.MetricNameLabel:
 		err = errors.New("the label __name__ cannot be dropped; drop the metric instead")
-	case relabeler.IsAlertState(d.Metric):
+	case d.Exempts(d.Metric):
 		err = fmt.Errorf("%s and its labels cannot be dropped, because they hold the state of alerts", d.Metric)
 	default:
 		return d, nil
 	}
-	return d, routing.BadData(err)
+	return d, api.BadData(err)
 }
 
-// drops returns a new set of the drops in effect.
-func (h *Handlers) drops() relabeler.Drops {
-	set := relabeler.Drops{}
-	if h.o.Source != nil {
-		for _, d := range h.o.Source.Drops() {
-			set[d.DropTarget] = d.Suspended == ""
-		}
-	}
-	return set
+func (s *Service) listDrops(context.Context, api.Params) (any, error) {
+	return append([]Drop{}, s.Drops()...), nil
 }
 
-func (h *Handlers) listDrops(context.Context, routing.Params) (any, error) {
-	list := []Drop{}
-	if h.o.Source != nil {
-		list = append(list, h.o.Source.Drops()...)
-	}
-	return list, nil
-}
-
-func (h *Handlers) addDrop(ctx context.Context, params routing.Params) (any, error) {
-	d, err := h.dropOf(params)
+func (s *Service) serveAddDrop(ctx context.Context, params api.Params) (any, error) {
+	d, err := s.dropOf(params)
 	if err != nil {
 		return nil, err
-	} else if err := h.o.Source.CheckDrop(d); err != nil {
-		return nil, routing.BadData(err)
+	} else if err := s.CheckDrop(d); err != nil {
+		return nil, api.BadData(err)
 	}
-	if err := h.o.Source.AddDrop(ctx, d); err != nil {
+	if err := s.AddDrop(ctx, d); err != nil {
 		return nil, err
 	}
-	references, _ := h.o.Source.References(ctx) // Its warnings concern only dashboards.
-	return routing.Result{Data: d.DropTarget, Warnings: dropWarnings(d, references)}, nil
+	references, _ := s.References(ctx) // Its warnings concern only dashboards.
+	return api.Result{Data: d.DropTarget, Warnings: dropWarnings(d, references)}, nil
 }
 
 // dropWarnings reports the rules and subscriptions that name the metric of d, or its label if d applies to all metrics.
@@ -125,12 +96,12 @@ func dropWarnings(d Drop, references []Reference) []string {
 		cmp.Or(d.Metric, d.Label), slices.Min(names), len(names))}
 }
 
-func (h *Handlers) removeDrop(ctx context.Context, params routing.Params) (any, error) {
-	d, err := h.dropOf(params)
+func (s *Service) serveRemoveDrop(ctx context.Context, params api.Params) (any, error) {
+	d, err := s.dropOf(params)
 	if err != nil {
 		return nil, err
 	}
-	return d.DropTarget, h.o.Source.RemoveDrop(ctx, d)
+	return d.DropTarget, s.RemoveDrop(ctx, d)
 }
 
 // dropPreview is the effect of a drop, in addition to the existing ones.
@@ -163,13 +134,13 @@ type labelPreview struct {
 	Example    []string `json:"example"` // two series that collide, or none
 }
 
-func (h *Handlers) previewDrop(ctx context.Context, params routing.Params) (any, error) {
-	d, err := h.dropOf(params)
+func (s *Service) previewDrop(ctx context.Context, params api.Params) (any, error) {
+	d, err := s.dropOf(params)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.o.Source.CheckDrop(d); err != nil {
-		return nil, routing.BadData(err)
+	if err := s.CheckDrop(d); err != nil {
+		return nil, api.BadData(err)
 	}
 	ctx = context.WithValue(ctx, auth.IdentityKey{}, auth.Of(params.Request)) // for the scopes of the teams' dashboards
 	var ms []*labels.Matcher
@@ -179,13 +150,13 @@ func (h *Handlers) previewDrop(ctx context.Context, params routing.Params) (any,
 	if d.Label != "" {
 		ms = append(ms, labels.MustNewMatcher(labels.MatchNotEqual, d.Label, ""))
 	}
-	names, err := h.metricNames(ctx, ms)
+	names, err := s.metricNames(ctx, ms)
 	if err != nil {
 		return nil, err
 	}
 	names = slices.DeleteFunc(slices.Clone(names), d.Exempts)
 	p := &dropPreview{Metrics: len(names), References: []dropReference{}}
-	costs, warnings, err := h.costsOf(ctx, names, time.Time{}, func(r *Reference) {
+	costs, warnings, err := s.costsOf(ctx, names, time.Time{}, func(r *Reference) {
 		if len(names) > 0 { // A dashboard that offers all metrics is found even without any.
 			p.References = append(p.References, dropReference{*r, d.Label != "" && r.mentions(d.Label)})
 		}
@@ -198,26 +169,26 @@ func (h *Handlers) previewDrop(ctx context.Context, params routing.Params) (any,
 	for _, m := range costs.Metrics {
 		p.LastRead = laterUTC(p.LastRead, m.last)
 	}
-	existing := h.drops()
+	existing := s.dropsInEffect()
 	delete(existing, d.DropTarget)
-	if p.Checks, err = h.checkDrop(ctx, d, existing, names, p.References); err != nil {
+	if p.Checks, err = s.checkDrop(ctx, d, existing, names, p.References); err != nil {
 		return nil, err
 	}
 	if d.Label != "" {
 		p.Label = &labelPreview{Example: []string{}}
 		for some := range slices.Chunk(names, previewBatch) {
-			if err := h.previewLabel(ctx, p.Label, d, existing, some); err != nil {
+			if err := s.previewLabel(ctx, p.Label, d, existing, some); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return routing.Result{Data: p, Warnings: warnings}, nil
+	return api.Result{Data: p, Warnings: warnings}, nil
 }
 
 var word = regexp.MustCompile(`[\pL\pN_:]+`)
 
-// Words returns the sorted, distinct words of a text, for Reference.Words.
-func Words(text string) []string {
+// wordsOf returns the sorted, distinct words of a text, for Reference.Words.
+func wordsOf(text string) []string {
 	set := map[string]bool{}
 	for _, w := range word.FindAllString(text, -1) {
 		set[strings.Clone(strings.Trim(w, ":"))] = true
@@ -227,27 +198,27 @@ func Words(text string) []string {
 
 // mentions reports whether r has all words of a label name, such as k8s.pod.
 func (r *Reference) mentions(label string) bool {
-	return !slices.ContainsFunc(Words(label), func(w string) bool {
+	return !slices.ContainsFunc(wordsOf(label), func(w string) bool {
 		_, ok := slices.BinarySearch(r.Words, w)
 		return !ok
 	})
 }
 
 // previewLabel adds the recent series of the metrics to p, with those that would collide without the label of d.
-func (h *Handlers) previewLabel(ctx context.Context, p *labelPreview, d Drop, existing relabeler.Drops, names []string) error {
+func (s *Service) previewLabel(ctx context.Context, p *labelPreview, d Drop, existing ingest.Drops, names []string) error {
 	ctx, read := budget.Part(ctx)
 	defer read.Close()
 	var reqs []*model.SelectRequest
 	for _, name := range names {
-		reqs = append(reqs, &model.SelectRequest{MinT: d.Created.Add(-previewSpan).UnixMilli(), MaxT: h.o.Clock.Now().UnixMilli(),
+		reqs = append(reqs, &model.SelectRequest{MinT: d.Created.Add(-previewSpan).UnixMilli(), MaxT: s.o.Clock.Now().UnixMilli(),
 			Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, name)}})
 	}
 	type output struct {
 		first  string // the value of the label in the first input
 		inputs int
 	}
-	seen, outputs, drop, memory := map[uint64]bool{}, map[uint64]output{}, relabeler.Drops{d.DropTarget: true}, budget.Meter{Read: read}
-	return h.o.EachSeries(ctx, reqs, func(ls labels.Labels) error {
+	seen, outputs, drop, memory := map[uint64]bool{}, map[uint64]output{}, ingest.Drops{d.DropTarget: true}, budget.Meter{Read: read}
+	return eachSeries(ctx, s.o.QueryReader, reqs, func(_ model.Series, ls labels.Labels) error {
 		ls = existing.Apply(ls)
 		if ls.IsEmpty() || seen[ls.Hash()] {
 			return nil

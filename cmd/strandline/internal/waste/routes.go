@@ -1,43 +1,47 @@
-package wasteapi
+package waste
 
 import (
+	"context"
 	_ "embed"
 	"slices"
 
+	"github.com/prometheus/prometheus/model/relabel"
+
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/ingest"
 )
 
 //go:embed openapi.yaml
 var definitions string
 
 // Routes returns the routes of metric costs, drops and the relabeling dry run. See [server.Feature].
-func (h *Handlers) Routes() []routing.Route {
-	return slices.Concat(h.previewRoutes(), h.statusRoutes(), h.adminRoutes())
+func (s *Service) Routes() []api.Route {
+	return slices.Concat(s.previewRoutes(), s.statusRoutes(), s.adminRoutes())
 }
 
-func (h *Handlers) previewRoutes() []routing.Route {
-	return routing.Declare(routing.Ingestion, definitions, []routing.Route{
+func (s *Service) previewRoutes() []api.Route {
+	return api.Declare(api.SectionIngestion, definitions, []api.Route{
 		{
 			Methods: []string{"GET", "POST"}, Path: "/api/v1/relabel/dry_run",
 			Summary: "Show what write-relabel-configs does to a series",
 			Role:    auth.Read,
 			Params:  "series[]!", Strict: true,
-			Response: RelabelPreview{},
-			Data:     h.relabelDryRun,
+			Response: ingest.RelabelPreview{},
+			Data:     s.relabelDryRun,
 		},
 	})
 }
 
-func (h *Handlers) statusRoutes() []routing.Route {
-	return routing.Declare(routing.Status, definitions, []routing.Route{
+func (s *Service) statusRoutes() []api.Route {
+	return api.Declare(api.SectionStatus, definitions, []api.Route{
 		{
 			Methods: []string{"GET"}, Path: "/api/v1/status/metric_usage",
 			Summary: "List metrics and their query counts, least recently queried first",
 			Role:    auth.Read,
 			Params:  "limit", Strict: true,
 			Response: metricUsageList{},
-			Data:     h.metricUsage, ReadsData: true,
+			Data:     s.metricUsage, ReadsData: true,
 		},
 		{
 			Methods: []string{"GET"}, Path: "/api/v1/status/metric_costs",
@@ -45,28 +49,28 @@ func (h *Handlers) statusRoutes() []routing.Route {
 			Role:    auth.Read,
 			Params:  "cost unused selectable since filter limit", Strict: true,
 			Response: metricCostList{},
-			Data:     h.metricCosts, ReadsData: true,
+			Data:     s.metricCosts, ReadsData: true,
 		},
 		{
 			Methods: []string{"GET"}, Path: "/api/v1/status/drops",
 			Summary: "List the dropped metrics and labels",
-			Role:    auth.Read, Admission: routing.QueuedSeparately,
+			Role:    auth.Read, Admission: api.QueuedSeparately,
 			Strict:   true,
 			Response: []Drop{},
-			Data:     h.listDrops,
+			Data:     s.listDrops,
 		},
 	})
 }
 
-func (h *Handlers) adminRoutes() []routing.Route {
-	return routing.Declare(routing.Administration, definitions, []routing.Route{
+func (s *Service) adminRoutes() []api.Route {
+	return api.Declare(api.SectionAdministration, definitions, []api.Route{
 		{
 			Methods: []string{"POST"}, Path: "/api/v1/admin/drops",
 			Summary: "Drop a metric, a label of a metric, or a label of all metrics from new samples",
 			Role:    auth.Admin, Group: "admin",
 			Params: "metric label", Strict: true,
 			Response: DropTarget{},
-			Data:     h.addDrop,
+			Data:     s.serveAddDrop,
 		},
 		{
 			Methods: []string{"DELETE"}, Path: "/api/v1/admin/drops",
@@ -74,7 +78,7 @@ func (h *Handlers) adminRoutes() []routing.Route {
 			Role:    auth.Admin, Group: "admin",
 			Params: "metric label", Strict: true,
 			Response: DropTarget{},
-			Data:     h.removeDrop,
+			Data:     s.serveRemoveDrop,
 		},
 		{
 			Methods: []string{"GET"}, Path: "/api/v1/admin/drops/dry_run",
@@ -82,7 +86,20 @@ func (h *Handlers) adminRoutes() []routing.Route {
 			Role:    auth.Admin, Group: "admin",
 			Params: "metric label", Strict: true,
 			Response: dropPreview{},
-			Data:     h.previewDrop, ReadsData: true,
+			Data:     s.previewDrop, ReadsData: true,
 		},
 	})
+}
+
+// relabelDryRun shows what the rules and drops in effect do to the given series.
+func (s *Service) relabelDryRun(_ context.Context, params api.Params) (any, error) {
+	var rules []*relabel.Config
+	if s.o.Relabeling != nil {
+		rules = s.o.Relabeling()
+	}
+	v, err := ingest.PreviewRelabeling(rules, s.dropsInEffect(), params.All("series[]"))
+	if err != nil {
+		return nil, api.BadParam("series[]", err)
+	}
+	return v, nil
 }

@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/api"
 )
 
 // Cost is what a metric costs in the whole cluster.
@@ -21,8 +21,6 @@ type Cost struct {
 
 // unusedAfter is the default time without reads after which a metric is unused.
 const unusedAfter = 30 * 24 * time.Hour
-
-var errNoWaste = errors.New("metric costs and drops are not enabled on this server")
 
 type metricCost struct {
 	metricUsage
@@ -52,27 +50,27 @@ func (c *Cost) add(d Cost) {
 }
 
 // metricCosts ranks the metrics by cost.
-func (h *Handlers) metricCosts(ctx context.Context, params routing.Params) (any, error) {
+func (s *Service) metricCosts(ctx context.Context, params api.Params) (any, error) {
 	cost := map[string]func(Cost) int64{
 		"series":  func(c Cost) int64 { return int64(c.Series) },
 		"samples": func(c Cost) int64 { return c.SamplesPerDay },
 		"bytes":   func(c Cost) int64 { return c.Bytes },
 	}[cmp.Or(params.Get("cost"), "series")]
 	if cost == nil {
-		return nil, routing.BadParam("cost", errors.New("expected series, samples or bytes"))
+		return nil, api.BadParam("cost", errors.New("expected series, samples or bytes"))
 	}
 	limit, limitErr := params.Limit()
 	onlyUnused, unusedErr := params.Bool("unused")
 	withSelectable, selectableErr := params.Bool("selectable")
-	since, sinceErr := params.Time("since", h.o.Clock.Now().Add(-unusedAfter))
+	since, sinceErr := params.Time("since", s.o.Clock.Now().Add(-unusedAfter))
 	if err := cmp.Or(limitErr, unusedErr, selectableErr, sinceErr); err != nil {
 		return nil, err
 	}
-	names, err := h.metricNames(ctx, nil)
+	names, err := s.metricNames(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	list, warnings, err := h.costsOf(ctx, names, since, func(*Reference) {})
+	list, warnings, err := s.costsOf(ctx, names, since, func(*Reference) {})
 	if err != nil {
 		return nil, err
 	}
@@ -87,24 +85,21 @@ func (h *Handlers) metricCosts(ctx context.Context, params routing.Params) (any,
 	sort.SliceStable(list.Metrics, func(i, j int) bool { return cost(list.Metrics[i].Cost) > cost(list.Metrics[j].Cost) })
 	if limit > 0 && len(list.Metrics) > limit {
 		list.Metrics = list.Metrics[:limit]
-		warnings = slices.Insert(warnings, 0, routing.TruncatedWarning)
+		warnings = slices.Insert(warnings, 0, api.TruncatedWarning)
 	}
-	return routing.Result{Data: list, Warnings: warnings}, nil
+	return api.Result{Data: list, Warnings: warnings}, nil
 }
 
 // costsOf returns the cost and the use of the metrics, in the order of names, which must be sorted. Reads before
 // since do not count as use. It calls found for each reference to any of the metrics.
-func (h *Handlers) costsOf(ctx context.Context, names []string, since time.Time, found func(*Reference)) (*metricCostList, []string, error) {
-	if h.o.Source == nil {
-		return nil, nil, routing.BadData(errNoWaste)
-	}
-	usage, warnings, err := h.sumUsage(ctx, names)
+func (s *Service) costsOf(ctx context.Context, names []string, since time.Time, found func(*Reference)) (*metricCostList, []string, error) {
+	usage, warnings, err := s.sumUsage(ctx, names)
 	if err != nil {
 		return nil, nil, err
 	}
 	list := &metricCostList{Since: laterUTC(since, usage.Since), MissingNodes: usage.MissingNodes, SelectableIn: []Reference{},
 		Metrics: make([]metricCost, len(names))}
-	more, err := h.eachReference(ctx, names, func(r *Reference, metrics map[int]bool) {
+	more, err := s.eachReference(ctx, names, func(r *Reference, metrics map[int]bool) {
 		found(r)
 		if r.AnyMetric {
 			list.SelectableIn = append(list.SelectableIn, *r)
@@ -121,8 +116,8 @@ func (h *Handlers) costsOf(ctx context.Context, names []string, since time.Time,
 		return nil, nil, err
 	}
 	warnings = append(warnings, more...)
-	incomplete := len(warnings)+len(h.o.Warnings(ctx)) > 0
-	costs, costWarnings := h.o.Source.Costs(ctx)
+	incomplete := len(warnings)+len(s.o.Warnings(ctx)) > 0
+	costs, costWarnings := s.Costs(ctx)
 	for i, u := range usage.Metrics {
 		m := &list.Metrics[i]
 		m.metricUsage = u

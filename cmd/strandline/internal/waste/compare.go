@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -72,9 +72,9 @@ type comparer struct {
 	time          time.Time
 }
 
-func newComparer(r model.Reader, o query.Options, existing relabeler.Drops, drop DropTarget, t time.Time) (*comparer, error) {
+func newComparer(r model.Reader, o query.Options, existing ingest.Drops, drop DropTarget, t time.Time) (*comparer, error) {
 	o.CacheBytes = 0
-	drops := relabeler.Drops{}
+	drops := ingest.Drops{}
 	maps.Copy(drops, existing)
 	drops[drop] = true
 	before, beforeErr := query.New(newDropReader(r, existing), new(o))

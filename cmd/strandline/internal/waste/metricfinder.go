@@ -1,4 +1,4 @@
-package wasteapi
+package waste
 
 import (
 	"context"
@@ -7,50 +7,18 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
-
-// Reference is a dashboard, rule or alert subscription.
-type Reference struct {
-	Kind string `json:"kind"` // dashboard, rule or subscription
-	Name string `json:"name"`
-	ID   string `json:"id,omitempty"` // of a dashboard or subscription, or the group of a rule
-	Team string `json:"team,omitempty"`
-
-	Reads []query.UsageKey `json:"-"`
-	Words []string         `json:"-"` // that may be label names; sorted
-	// AnyMetric is set for a dashboard with a variable that offers all metrics. Reads does not include them.
-	AnyMetric bool `json:"-"`
-
-	Queries    []ReferenceQuery `json:"-"`
-	Evaluation Evaluation       `json:"-"`
-	Records    string           `json:"-"` // the metric that a recording rule writes
-}
-
-// Evaluation specifies how the queries of a Reference are evaluated.
-type Evaluation struct {
-	Scope *scope.Scope // nil for all series
-	// Rewritten is evaluated in place of the query of a rule, because a team's rules can read its results differently.
-	Rewritten string
-}
-
-// ReferenceQuery is a query of a Reference.
-type ReferenceQuery struct {
-	Part  string // of a dashboard, such as "panel Disk usage"
-	Expr  string // without variables; empty if the query cannot be evaluated
-	Reads []query.UsageKey
-}
 
 // metricFinder finds the metrics that references read, and resolves each selector only once.
 type metricFinder struct {
-	h       *Handlers
+	s       *Service
 	names   []string          // sorted
 	matches map[string][]bool // by selector and index in names
 	skipped bool              // some selectors were not resolved
 }
 
-func (h *Handlers) newMetricFinder(names []string) *metricFinder {
-	return &metricFinder{h: h, names: names, matches: map[string][]bool{}}
+func (s *Service) newMetricFinder(names []string) *metricFinder {
+	return &metricFinder{s: s, names: names, matches: map[string][]bool{}}
 }
 
 // find returns the indexes in names of the metrics that the keys select.
@@ -89,14 +57,14 @@ func (f *metricFinder) resolve(ctx context.Context, selector string) ([]bool, er
 	}
 	matches := make([]bool, len(f.names))
 	f.matches[selector] = matches
-	return matches, f.h.eachMatch(ctx, f.names, selector, func(i int) { matches[i] = true })
+	return matches, f.s.eachMatch(ctx, f.names, selector, func(i int) { matches[i] = true })
 }
 
 // eachReference calls fn for each dashboard and rule that reads any of the metrics, with their indexes in names, and
 // for each dashboard that offers all metrics.
-func (h *Handlers) eachReference(ctx context.Context, names []string, fn func(*Reference, map[int]bool)) (warnings []string, _ error) {
-	references, warnings := h.o.Source.References(ctx)
-	finder := h.newMetricFinder(names)
+func (s *Service) eachReference(ctx context.Context, names []string, fn func(*Reference, map[int]bool)) (warnings []string, _ error) {
+	references, warnings := s.References(ctx)
+	finder := s.newMetricFinder(names)
 	for i := range references {
 		r := &references[i]
 		metrics, err := finder.find(ctx, r.Reads)
