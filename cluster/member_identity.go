@@ -228,7 +228,10 @@ func (id *identity) change(fn func(*self)) error {
 // ClusterID returns the ID of the node's cluster, or "" until the cluster has formed.
 func (n *Node) ClusterID() string { return n.identity.get().Cluster }
 
-// NodeName implements engine.Member.
+// Identity implements engine.Committer.
+func (n *Node) Identity() (owner, node string) { return n.ClusterID(), n.name }
+
+// NodeName returns this node's name, which is unique in the cluster.
 func (n *Node) NodeName() string { return n.name }
 
 // clusterID follows from who forms the cluster, so that all come to the same.

@@ -19,9 +19,7 @@ import (
 // node raises its data folder, which older binaries refuse from then on, and notes that in the
 // map. Until the first want all nodes may go back to an older version.
 
-var _ engine.Leveler = (*Node)(nil)
-
-// RequireLevel implements engine.Leveler.
+// RequireLevel implements engine.Committer.
 func (n *Node) RequireLevel(ctx context.Context, level int) error {
 	if m := n.clusterMap.Current(); m.Below(level) == "" { // and will be: who enters is not below the cluster
 		return nil
@@ -55,8 +53,8 @@ func (n *Node) RequireLevel(ctx context.Context, level int) error {
 	}
 }
 
-// ConfirmedLevel implements engine.Leveler.
-func (n *Node) ConfirmedLevel() int {
+// ConfirmedLevel implements engine.Peers.
+func (n allMembers) ConfirmedLevel() int {
 	m := n.clusterMap.Current()
 	if m == nil {
 		return 0
@@ -69,9 +67,8 @@ func (n *Node) ConfirmedLevel() int {
 	return level
 }
 
-// LevelHold combines the holds of all nodes, so the hold of the cluster lasts for a week after its last node was upgraded.
-// It returns nil if there is none. If a node is unreachable, it returns an error together with the hold of the others.
-func (n *Node) LevelHold(ctx context.Context) (hold *engine.LevelHold, _ error) {
+// LevelHold implements engine.Peers. The hold of the cluster lasts for a week after its last node was upgraded.
+func (n allMembers) LevelHold(ctx context.Context) (hold *engine.LevelHold, _ error) {
 	names := n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining)
 	hellos := make([]helloAnswer, len(names))
 	errs := make([]error, len(names))

@@ -20,7 +20,7 @@ func (c *trio) awaitFloor() {
 	c.t.Helper()
 	c.await("the feature level", func() error {
 		for name, m := range c.nodes {
-			if level := m.node.ConfirmedLevel(); level != engine.LevelFloor {
+			if level := m.node.Peers().ConfirmedLevel(); level != engine.LevelFloor {
 				return fmt.Errorf("%s has confirmed level %d", name, level)
 			}
 		}
@@ -65,7 +65,7 @@ func TestLevelRequiresEveryNode(t *testing.T) {
 
 		c.recordLevel("n1", "n3", 0)
 		c.await("the rejection", func() error {
-			if n1.ConfirmedLevel() != 0 || n1.clusterMap.Current().Level.Level != engine.LevelFloor {
+			if n1.Peers().ConfirmedLevel() != 0 || n1.clusterMap.Current().Level.Level != engine.LevelFloor {
 				return fmt.Errorf("the map has %+v", n1.clusterMap.Current().Level)
 			}
 			return nil
@@ -107,7 +107,7 @@ func TestNodeBelowFloorMayHaveDownsampled(t *testing.T) {
 		c.stop("n3")
 		c.recordLevel("n1", "n3", 7)
 		c.await("the level of n3", func() error {
-			if level := n1.node.ConfirmedLevel(); level != 7 {
+			if level := n1.node.Peers().ConfirmedLevel(); level != 7 {
 				return fmt.Errorf("the confirmed level is %d", level)
 			}
 			return nil

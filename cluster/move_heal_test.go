@@ -147,7 +147,7 @@ func (c *fleet) checkVacantMember(name string) {
 	c.t.Helper()
 	n, ctx, remedy := c.first(), c.t.Context(), "run `strandline cluster remove "+name+"`"
 	c.awaitHealing(remedy)
-	if uses, err := n.ObjectUses(ctx); err != nil || len(uses) != 3*fleetShards {
+	if uses, err := n.Peers().ObjectUses(ctx); err != nil || len(uses) != 3*fleetShards {
 		c.t.Errorf("%d replicas reported their objects; error: %v", len(uses), err)
 	}
 	if _, err := n.Rebalance(ctx, "", "test"); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), remedy) {

@@ -329,6 +329,12 @@ func (n *Node) Flush(ctx context.Context, shard int) error {
 	return nil
 }
 
+// Peers implements engine.Committer.
+func (n *Node) Peers() engine.Peers { return allMembers{n} }
+
+// allMembers implements engine.Peers with requests from a node to the members of its cluster.
+type allMembers struct{ *Node }
+
 // Leads implements engine.Committer.
 func (n *Node) Leads(shard int) bool {
 	g := n.groups.get(uint64(shard))

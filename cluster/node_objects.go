@@ -13,12 +13,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-var (
-	_ engine.ObjectUser        = (*Node)(nil)
-	_ engine.StalenessReporter = (*Node)(nil)
-)
-
-// ReplicaStaleness implements engine.StalenessReporter.
+// ReplicaStaleness implements engine.Committer.
 func (n *Node) ReplicaStaleness(shard int) time.Duration {
 	g := n.groups.meta()
 	if shard >= 0 {
@@ -30,10 +25,10 @@ func (n *Node) ReplicaStaleness(shard int) time.Duration {
 	return g.Staleness(n.ageClock.Now())
 }
 
-// ObjectUses implements engine.ObjectUser. A node that is down may still refer to objects that the others
+// ObjectUses implements engine.Peers. A node that is down may still refer to objects that the others
 // have replaced, so it must respond or be removed from the cluster. The exception is a node whose replicas have all
 // been rebuilt elsewhere: if it returns, it deletes its copies.
-func (n *Node) ObjectUses(ctx context.Context) (all []engine.ObjectUse, err error) {
+func (n allMembers) ObjectUses(ctx context.Context) (all []engine.ObjectUse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
 	defer cancel()
 	m, err := n.clusterMap.Fresh(ctx)

@@ -16,7 +16,7 @@ func TestObjectUsesRequiresEveryNode(t *testing.T) {
 		c.mustWrite("n1", 0, 10)
 		c.join("n4", "n1")
 		c.await("three reports per shard", func() error {
-			uses, err := c.nodes["n4"].node.ObjectUses(t.Context())
+			uses, err := c.nodes["n4"].node.Peers().ObjectUses(t.Context())
 			replicas := map[int]int{}
 			for _, use := range uses {
 				replicas[use.Shard]++
@@ -28,7 +28,7 @@ func TestObjectUsesRequiresEveryNode(t *testing.T) {
 		})
 		c.stop("n3")
 		c.await("an error that names the node", func() error {
-			uses, err := c.nodes["n1"].node.ObjectUses(t.Context())
+			uses, err := c.nodes["n1"].node.Peers().ObjectUses(t.Context())
 			if err == nil {
 				t.Fatalf("got %v while a node is down", uses)
 			}

@@ -85,7 +85,7 @@ func TestRetentionReportsAreCurrent(t *testing.T) {
 		c.settle()
 		time.Sleep(2 * time.Second) // for the first probes
 		reportOfN3 := func() *engine.RetentionReport {
-			reports, err := c.nodes["n1"].node.RetentionReports(c.ctx, false)
+			reports, err := c.nodes["n1"].node.Peers().RetentionReports(c.ctx, false)
 			require.NoError(t, err)
 			require.Len(t, reports, 2)
 			return reports["n3"]

@@ -11,11 +11,9 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-var _ engine.RetentionPeers = (*Node)(nil)
-
-// RetentionReports implements engine.RetentionPeers. Reports are requested for each decision and never
+// RetentionReports implements engine.Peers. Reports are requested for each decision and never
 // stored, so a member that has restarted with other settings cannot agree by its earlier ones.
-func (n *Node) RetentionReports(ctx context.Context, shards bool) (map[string]*engine.RetentionReport, error) {
+func (n allMembers) RetentionReports(ctx context.Context, shards bool) (map[string]*engine.RetentionReport, error) {
 	syncCtx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
 	m, err := n.clusterMap.Fresh(syncCtx)
@@ -35,8 +33,8 @@ func (n *Node) RetentionReports(ctx context.Context, shards bool) (map[string]*e
 	return reports, nil
 }
 
-// SizeCutoffs implements engine.RetentionPeers. The limit is sent in rpc.Message.Group.
-func (n *Node) SizeCutoffs(ctx context.Context, limit int64) map[string]*int64 {
+// SizeCutoffs implements engine.Peers. The limit is sent in rpc.Message.Group.
+func (n allMembers) SizeCutoffs(ctx context.Context, limit int64) map[string]*int64 {
 	ctx, cancel := context.WithTimeout(ctx, peers.HelloWait)
 	defer cancel()
 	cutoffs := map[string]*int64{}

@@ -14,12 +14,10 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-var _ engine.TierCommitter = (*Node)(nil)
-
-// ConfirmObject implements engine.TierCommitter. It queries one voter at a time, because each reads the
+// ConfirmObject implements engine.Peers. It queries one voter at a time, because each reads the
 // whole window. That can require a download, so there is no deadline: the call fails if the voter stops
 // responding or its download stalls.
-func (n *Node) ConfirmObject(ctx context.Context, shard int, seal uint64, o engine.ObjectRef) error {
+func (n allMembers) ConfirmObject(ctx context.Context, shard int, seal uint64, o engine.ObjectRef) error {
 	g := n.groups.get(uint64(shard))
 	if g == nil {
 		return wire.ErrNoReplica
@@ -65,9 +63,9 @@ func (g *group) answerVerifyObject(ctx context.Context, data []byte) error {
 	return g.node.replicas.VerifyObject(ctx, int(g.id), seal, o)
 }
 
-// ConfirmLocal implements engine.TierCommitter. Every member of the group must respond, including those
+// ConfirmLocal implements engine.Peers. Every member of the group must respond, including those
 // that are still being copied.
-func (n *Node) ConfirmLocal(ctx context.Context, shard int) error {
+func (n allMembers) ConfirmLocal(ctx context.Context, shard int) error {
 	g := n.groups.get(uint64(shard))
 	if g == nil {
 		return wire.ErrNoReplica

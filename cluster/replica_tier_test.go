@@ -145,7 +145,7 @@ func TestNodesReportBackupKeep(t *testing.T) {
 		c := newTierTrio(t, Options{})
 		c.restartWith("n2", engine.ObjectOptions{Store: c.store, BackupKeep: time.Hour})
 		c.await("the reports", func() error {
-			uses, err := c.nodes["n1"].node.ObjectUses(t.Context())
+			uses, err := c.nodes["n1"].node.Peers().ObjectUses(t.Context())
 			if err != nil || len(uses) != 3 || uses[0].BackupKeep != 0 || uses[1].BackupKeep != time.Hour {
 				return fmt.Errorf("got %+v: %v", uses, err)
 			}
@@ -318,7 +318,7 @@ func TestConfirmObjectComparesSamples(t *testing.T) {
 			_, _ = fmt.Sscanf(path.Base(r.Key), "%d-", &seal)
 			// Another node would query the leader, whose verification waits for this upload.
 			leader, _ := c.leaderOf(0)
-			err := c.nodes[leader].node.ConfirmObject(ctx, 0, seal, engine.ObjectRef{Content: 1})
+			err := c.nodes[leader].node.Peers().ConfirmObject(ctx, 0, seal, engine.ObjectRef{Content: 1})
 			if err == nil {
 				t.Error("an object with other samples was confirmed")
 			} else if strings.Contains(err.Error(), "but those in the object have 0000000000000001") {

@@ -134,7 +134,7 @@ func TestTierAfterSplit(t *testing.T) {
 		c.stop(down)
 		require.NoError(t, c.nodes[leader].db.Split(t.Context(), 2))
 		users := func() (shards map[int]int, _ error) {
-			uses, err := c.nodes[leader].node.ObjectUses(t.Context())
+			uses, err := c.nodes[leader].node.Peers().ObjectUses(t.Context())
 			shards = map[int]int{}
 			for _, use := range uses {
 				if len(use.Keys) > 0 && use.Keys[0] == shared {

@@ -17,9 +17,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-var _ engine.Splitter = (*Node)(nil)
-
-// Split implements engine.Splitter.
+// Split implements engine.Committer.
 func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 	p, err := engine.ParseSplit(payload)
 	if p == nil {

@@ -208,7 +208,7 @@ func (c *trio) openWhile(name string, meanwhile func(*member)) (*member, error) 
 	defer cancel()
 	eo := &engine.Options{
 
-		Shards: 4, Retention: -1, Logger: o.Logger, FS: vfs.NewFault(o.FS, m.sync), SegmentBytes: 1 << 20, ReplicateEarly: true,
+		Shards: 4, Retention: -1, Logger: o.Logger, FS: vfs.NewFault(o.FS, m.sync), SegmentBytes: 1 << 20,
 		OnFailure: func(err error) { c.t.Errorf("%s failed: %v", name, err) },
 		Replicate: func(r *engine.Replicas) (engine.Committer, error) {
 			n, err := Start(ctx, &o, r)

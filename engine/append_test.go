@@ -119,15 +119,13 @@ func (d *dropping) Commit(ctx context.Context, ops []Op) error {
 	return d.Committer.Commit(ctx, ops)
 }
 
-// replaceCommitter is setCommitter for an open DB. It keeps the capabilities that background goroutines read
-// when they start, because a test cannot wait for that.
-func (db *DB) replaceCommitter(c Committer) {
-	var next DB
-	next.setCommitter(c)
-	old, caps := &db.caps, next.caps
-	db.committer, old.leveler, old.holder, old.member, old.tier = c, caps.leveler, caps.holder, caps.member, caps.tier
-	old.objectUser, old.staleness, old.peers, old.local = caps.objectUser, caps.staleness, caps.peers, caps.local
+// withPeers is a Committer with another view of the members.
+type withPeers struct {
+	Committer
+	peers Peers
 }
+
+func (c withPeers) Peers() Peers { return c.peers }
 
 // TestCountedAgain: nor is anything counted or named twice of series that are sent again
 // because their numbers were gone.
@@ -137,7 +135,7 @@ func TestCountedAgain(t *testing.T) {
 	b.Series = b.Series[:5]
 	f.append(b)
 	d := &dropping{Committer: f.committer}
-	f.replaceCommitter(d)
+	f.committer = d
 	res := f.append(b)
 	checkMixed(t, &res, 0, 1, 2, 4)
 	if !d.done {

@@ -80,7 +80,7 @@ func (db *DB) background(ctx context.Context) {
 		}
 
 		db.disk.Update(db.bucket)
-		if db.caps.local != nil && growth.crowdsDisk(db.log.ClosedBytes(), db.log.Stats().Bytes, db.opts.SegmentBytes, db.disk.Spare()) {
+		if db.opts.Replicate == nil && growth.crowdsDisk(db.log.ClosedBytes(), db.log.Stats().Bytes, db.opts.SegmentBytes, db.disk.Spare()) {
 			clear(flushed) // Each shard stays due until it has been flushed.
 			db.flushedEarly.Store(new(db.opts.Clock.Now()))
 		}

@@ -21,12 +21,8 @@ type refusing struct {
 
 func (r *refusing) Commit(context.Context, []Op) error { r.asked++; return r.err }
 func (*refusing) Flush(context.Context, int) error     { return nil }
-func (*refusing) Leads(int) bool                       { return true }
-func (*refusing) Close() error                         { return nil }
 
 func (*refusing) ChangeRecords(context.Context, *model.RecordChange) error { return nil }
-
-func (*refusing) Time(_ context.Context, now time.Time) time.Time { return now }
 
 // TestUpkeepRefused: what a committer says of a retention cut, be it that the node it went to
 // has failed, is no failure of this engine, which asks again the next time.
@@ -34,7 +30,10 @@ func TestUpkeepRefused(t *testing.T) {
 	for _, refusal := range []error{model.ErrOverloaded, model.ErrReadOnly, fmt.Errorf("%w (reported by another node)", model.ErrFailed), errors.New("of another kind")} {
 		c := &refusing{err: refusal}
 		db, err := Open("data", &Options{FS: vfs.NewMem(), Clock: clock.NewManual(start), Shards: 1, Retention: time.Hour,
-			Replicate: func(*Replicas) (Committer, error) { return c, nil }})
+			Replicate: func(r *Replicas) (Committer, error) {
+				c.Committer = newLocalLog(r.db)
+				return c, nil
+			}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
-	"time"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -41,94 +40,6 @@ type (
 	Irregular    = shard.Irregular
 	Irregularity = shard.Irregularity
 )
-
-// Committer makes changes durable, applies them in log order, and returns when both are done.
-// Implementations must be safe for concurrent use.
-//
-// A standalone engine commits to its WAL, and a cluster commits to its Raft groups.
-//
-// Cluster only.
-type Committer interface {
-	// Commit commits operations. If it fails (model.ErrOverloaded, ErrUnavailable, ErrFailed or
-	// ErrClosed) or ctx is canceled, the outcome is unknown, and the caller must not reuse the
-	// operations' bytes.
-	Commit(ctx context.Context, ops []Op) error
-	// Describe stores metric metadata.
-	Describe(ctx context.Context, mds []model.Metadata) error
-	// ChangeRecords changes records. The change is visible on this node when it returns. It fails
-	// with model.ErrConflict or the errors of Commit.
-	ChangeRecords(ctx context.Context, c *model.RecordChange) error
-	// Flush writes a shard's head to blocks and truncates its log.
-	Flush(ctx context.Context, shard int) error
-	// Leads reports whether this node proposes a shard's maintenance operations.
-	Leads(shard int) bool
-	// Time returns the time on which to base maintenance operations, given this node's clock
-	// reading. It may differ from now, because these operations remove data on all nodes.
-	Time(ctx context.Context, now time.Time) time.Time
-	// Close completes pending calls and stops the Committer. It is idempotent.
-	Close() error
-}
-
-// capabilities are the optional interfaces of the Committer. A field is nil if the Committer lacks it.
-type capabilities struct {
-	leveler     Leveler
-	levelHolder levelHolder
-	splitter    Splitter
-	holder      Holder
-	member      Member
-	tier        TierCommitter
-	objectUser  ObjectUser
-	staleness   StalenessReporter
-	peers       RetentionPeers
-	reader      clusterReader
-	local       *localLog
-}
-
-// holds reports whether this node has a replica of a shard.
-func (c *capabilities) holds(shard int) bool {
-	return c.holder == nil || c.holder.Holds(shard) == nil
-}
-
-// replicaStaleness returns 0 if the Committer is not a StalenessReporter.
-func (c *capabilities) replicaStaleness(shard int) time.Duration {
-	if c.staleness == nil {
-		return 0
-	}
-	return c.staleness.ReplicaStaleness(shard)
-}
-
-// clusterReader provides a reader of all shards, including those on other nodes.
-type clusterReader interface{ Reader() model.Reader }
-
-// setCommitter sets the Committer and resolves its capabilities.
-func (db *DB) setCommitter(c Committer) {
-	db.committer = c
-	db.caps = capabilities{
-		leveler:     as[Leveler](c),
-		levelHolder: as[levelHolder](c),
-		splitter:    as[Splitter](c),
-		holder:      as[Holder](c),
-		member:      as[Member](c),
-		tier:        as[TierCommitter](c),
-		objectUser:  as[ObjectUser](c),
-		staleness:   as[StalenessReporter](c),
-		peers:       as[RetentionPeers](c),
-		reader:      as[clusterReader](c),
-		local:       as[*localLog](c),
-	}
-}
-
-func as[T any](c Committer) T {
-	t, _ := c.(T)
-	return t
-}
-
-// leads and clusterTime can be passed as functions before the Committer is set.
-func (db *DB) leads(shard int) bool { return db.committer.Leads(shard) }
-
-func (db *DB) clusterTime(ctx context.Context, now time.Time) time.Time {
-	return db.committer.Time(ctx, now)
-}
 
 // changeRecordsUrgently also works in read-only mode.
 func (db *DB) changeRecordsUrgently(ctx context.Context, c *model.RecordChange) error {
@@ -229,12 +140,6 @@ func (l *localLog) Flush(ctx context.Context, i int) error {
 	return l.db.log.TruncateFront(wal.StreamID(i), applied)
 }
 
-// Leads implements Committer.
-func (l *localLog) Leads(int) bool { return true }
-
-// Time implements Committer.
-func (l *localLog) Time(_ context.Context, now time.Time) time.Time { return now }
-
 // Commit implements Committer.
 func (l *localLog) Commit(ctx context.Context, ops []Op) error {
 	for i := range ops {
@@ -243,7 +148,7 @@ func (l *localLog) Commit(ctx context.Context, ops []Op) error {
 	return l.submit(ctx, &request{ops: ops, done: make(chan error, 1)})
 }
 
-// Split implements Splitter.
+// Split implements Committer.
 func (l *localLog) Split(ctx context.Context, i int, payload []byte) error {
 	return l.submit(ctx, &request{ops: []Op{{Shard: i, Bytes: payload}}, done: make(chan error, 1), alone: true})
 }

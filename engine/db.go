@@ -64,11 +64,10 @@ type DB struct {
 	corrupt    chan Damage     // quarantined blocks, for a Committer that can repair them
 
 	// Writes and reads.
-	early           *early      // nil unless opened by Start
-	earlyLog        *earlyLog   // nil unless opened by Start on a standalone node
-	loaded          atomic.Bool // the shards have been loaded
-	committer       Committer
-	caps            capabilities
+	early           *early       // nil unless opened by Start
+	earlyLog        *earlyLog    // nil unless opened by Start on a standalone node
+	loaded          atomic.Bool  // the shards have been loaded
+	committer       Committer    // nil until startCommitter, which precedes all background work and calls
 	applying        sync.RWMutex // held for reading while the local log applies a batch
 	appenders       appenders
 	limiter         *limiter.Limiter
@@ -139,7 +138,7 @@ func newDB(dir string, o Options) *DB {
 	db.calls, db.endCalls = context.WithCancel(context.Background())
 	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger,
 		ClaimSpace: db.claimSpace, Stop: db.fail, AddShard: db.addShard})
-	db.limiter = &limiter.Limiter{Shards: db.set, Holds: db.caps.holds, Symbols: &db.symbols}
+	db.limiter = &limiter.Limiter{Shards: db.set, Holds: db.holds, Symbols: &db.symbols}
 	db.limiter.SeriesBytes.Store(o.SeriesBytes)
 	if o.InitialSeriesBytes > 0 && o.SeriesBytes > 0 {
 		db.limiter.LimitBytes(o.InitialSeriesBytes, o.InitialSeriesBytes/2)
@@ -294,35 +293,35 @@ func (db *DB) logOptions(fsys vfs.FS) *wal.Options {
 	return o
 }
 
-// startCommitter brings the shards to the end of the log and takes writes from there;
-// with a Replicate option that is its job.
+// startCommitter replays the WAL and sets the Committer. With Options.Replicate, the Committer replays it.
 func (db *DB) startCommitter() (err error) {
-	if db.opts.Replicate == nil {
+	if db.opts.Replicate != nil {
+		db.committer, err = db.opts.Replicate(&Replicas{db: db})
+		return err
+	}
+
+	if err := db.replay(nil); err != nil {
+		return err
+	}
+	if err := db.checkLogReaches(); err != nil { // A split may have filled a shard.
+		return err
+	}
+	// The writes that Starting.Append has accepted during the replay are only in the WAL.
+	if db.earlyLog.end() {
 		if err := db.replay(nil); err != nil {
 			return err
 		}
-		if err := db.checkLogReaches(); err != nil { // a split may have filled a shard
-			return err
-		}
-		if db.earlyLog.end() {
-			if err := db.replay(nil); err != nil {
-				return err
-			}
-		}
-		if err := db.log.ClearDoubt(); err != nil { // it was told; there is nobody to ask
-			return err
-		}
-		db.setCommitter(newLocalLog(db))
-		if err := db.splitter.RepeatLost(); err != nil {
-			return errors.Join(err, db.committer.Close())
-		}
-		return nil
 	}
-	c, err := db.opts.Replicate(&Replicas{db: db})
-	if db.setCommitter(c); err == nil && db.caps.member == nil && db.replicator != nil {
-		return errors.Join(errors.New("Objects.Store requires that the Committer from Options.Replicate implements Member"), db.committer.Close())
+	// The possible loss has been logged, and no other replica could supply the entries.
+	if err := db.log.ClearDoubt(); err != nil {
+		return err
 	}
-	return err
+
+	db.committer = newLocalLog(db)
+	if err := db.splitter.RepeatLost(); err != nil {
+		return errors.Join(err, db.committer.Close())
+	}
+	return nil
 }
 
 // checkLogReaches compares the manifests with the WAL, and makes the WAL continue after a manifest that is ahead of
@@ -394,7 +393,7 @@ func (db *DB) openShards() error {
 		}
 	}
 	switch {
-	case db.opts.Replicate != nil && db.opts.ReplicateEarly && db.early != nil && errors.Join(errs...) == nil:
+	case db.opts.Replicate != nil && db.early != nil && errors.Join(errs...) == nil:
 		return nil // see Replicas.Load
 	case db.opts.Replicate != nil: // what a replica misses is fetched from other nodes
 		return db.loadShards(errs)

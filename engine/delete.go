@@ -92,7 +92,7 @@ func encodeDelete(selectors [][]*labels.Matcher, minT, maxT int64) ([]byte, erro
 func (db *DB) dropIdle(ctx context.Context, sync func(context.Context) error) error {
 	var ops []Op
 	for i, s := range db.shards() {
-		if db.caps.holds(i) {
+		if db.holds(i) {
 			ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
 		}
 	}

@@ -38,8 +38,8 @@
 //
 // # Names for the server and the cluster
 //
-// Names whose documentation says "Cluster only" connect the engine to package cluster. They include [Committer]
-// with its optional interfaces, [Replicas], [Replica], and the functions that examine log entries. Those marked
+// Names whose documentation says "Cluster only" connect the engine to package cluster. They include [Committer] and
+// [Peers], which the engine calls, and [Replicas] and [Replica], which the cluster calls. Those marked
 // "Server only" implement features of the server. An embedded database needs neither.
 // DESIGN.md describes the implementation.
 //

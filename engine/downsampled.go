@@ -30,7 +30,7 @@ func (db *DB) DownsampledBefore() int64 {
 	if t := db.localDownsampledBefore(); t > math.MinInt64 {
 		return t
 	}
-	if db.caps.local == nil && db.othersMayHaveDownsampled() {
+	if db.opts.Replicate != nil && db.othersMayHaveDownsampled() {
 		return db.opts.Clock.Now().UnixMilli() // other nodes may have imported any time range, or applied earlier rules
 	}
 	return db.retention.Policy().DownsamplingAt(db.opts.Clock.Now()).Latest()
@@ -51,11 +51,8 @@ func (db *DB) othersMayHaveDownsampled() bool {
 	if db.isDownsampledRecorded() {
 		return true
 	}
-	if db.caps.leveler == nil {
-		return false
-	}
 
-	level := db.caps.leveler.ConfirmedLevel()
+	level := db.committer.Peers().ConfirmedLevel()
 	if level >= levelRecordsDownsampled {
 		return false
 	}
@@ -67,7 +64,7 @@ func (db *DB) isDownsampledRecorded() bool { return downsampledTable.Get(db, dow
 
 // recordDownsampled informs the other nodes of a cluster that there is downsampled data, unless they already know.
 func (db *DB) recordDownsampled(ctx context.Context) error {
-	if db.caps.local != nil || db.isDownsampledRecorded() {
+	if db.opts.Replicate == nil || db.isDownsampledRecorded() {
 		return nil
 	}
 	change, _ := downsampledTable.Put(downsampledKey, true) // A boolean cannot fail.

@@ -160,10 +160,6 @@ func TestToolKeepsLevelAfterAnImport(t *testing.T) {
 func TestUnsupportedLevelIsRejected(t *testing.T) {
 	f := newFixture(t, Options{})
 	require.ErrorIs(t, f.RaiseLevel(t.Context(), LevelNewest+1), model.ErrUnavailable)
-
-	withoutLeveler := &DB{}
-	withoutLeveler.setCommitter(struct{ Committer }{})
-	require.ErrorIs(t, withoutLeveler.requireLevel(t.Context(), LevelNewest), model.ErrUnavailable)
 }
 
 // jittered returns 300 scrapes of the series of one target, whose timestamps have jitter.

@@ -21,12 +21,6 @@ type LevelHold struct {
 	Until time.Time `json:"until"`
 }
 
-// levelHolder is an optional interface of a Committer.
-type levelHolder interface {
-	// LevelHold combines the holds of all nodes. If it fails, it returns those of the reachable ones.
-	LevelHold(context.Context) (*LevelHold, error)
-}
-
 // LevelHold returns the hold of this node, or nil if it has none.
 func (r *Replicas) LevelHold() *LevelHold { return r.db.localLevelHold() }
 
@@ -36,7 +30,7 @@ func (r *Replicas) LevelHold() *LevelHold { return r.db.localLevelHold() }
 // Server only.
 func (db *DB) FeatureLevel(ctx context.Context) (level int, hold *LevelHold, err error) {
 	err = db.call(ctx, func(ctx context.Context) (err error) {
-		hold, err = db.levelHold(ctx)
+		hold, err = db.committer.Peers().LevelHold(ctx)
 		return err
 	})
 	return db.set.Level(), hold, err
@@ -47,14 +41,7 @@ func (db *DB) FeatureLevel(ctx context.Context) (level int, hold *LevelHold, err
 //
 // Server only.
 func (db *DB) RaiseLevel(ctx context.Context, level int) error {
-	return db.call(ctx, func(ctx context.Context) error { return db.requireLevel(ctx, level) })
-}
-
-func (db *DB) levelHold(ctx context.Context) (*LevelHold, error) {
-	if db.caps.levelHolder != nil {
-		return db.caps.levelHolder.LevelHold(ctx)
-	}
-	return db.localLevelHold(), nil
+	return db.call(ctx, func(ctx context.Context) error { return db.committer.RequireLevel(ctx, level) })
 }
 
 // localLevelHold returns nil for other programs than the server, because they cannot show or end a hold.
@@ -89,10 +76,10 @@ func (h *LevelHold) check(level int) error {
 		level, h.Until.Format(time.RFC3339))
 }
 
-// requireLevelUnlessHeld is requireLevel for a level that no person has requested. The caller must work without it.
+// requireLevelUnlessHeld is Committer.RequireLevel for a level that no person has requested. The caller must work without it.
 func (db *DB) requireLevelUnlessHeld(ctx context.Context, level int) error {
 	if db.set.Level() < level {
-		hold, err := db.levelHold(ctx)
+		hold, err := db.committer.Peers().LevelHold(ctx)
 		if err != nil {
 			return err
 		}
@@ -100,7 +87,7 @@ func (db *DB) requireLevelUnlessHeld(ctx context.Context, level int) error {
 			return err
 		}
 	}
-	return db.requireLevel(ctx, level)
+	return db.committer.RequireLevel(ctx, level)
 }
 
 func (db *DB) logLevelHold() {

@@ -52,23 +52,27 @@ type heldCluster struct {
 	level int
 }
 
-func (c *heldCluster) LevelHold(context.Context) (*LevelHold, error) { return c.hold, nil }
-
-func (c *heldCluster) ConfirmedLevel() int { return c.level }
+func (c *heldCluster) Peers() Peers { return heldPeers{hold: c.hold} }
 
 func (c *heldCluster) RequireLevel(_ context.Context, level int) error {
 	c.level = level
 	return nil
 }
 
+type heldPeers struct {
+	Peers
+	hold *LevelHold
+}
+
+func (p heldPeers) LevelHold(context.Context) (*LevelHold, error) { return p.hold, nil }
+
 func TestOnlyExplicitActionsRaiseHeldLevel(t *testing.T) {
 	cluster := &heldCluster{hold: &LevelHold{Level: LevelNewest, Until: start}}
-	db := &DB{set: shardset.New(shardset.Options{})}
-	db.setCommitter(cluster)
+	db := &DB{set: shardset.New(shardset.Options{}), committer: cluster, calls: t.Context()}
 	require.ErrorContains(t, db.requireLevelUnlessHeld(t.Context(), LevelNewest+1), "strandline feature-level raise")
 	require.Zero(t, cluster.level)
 
-	require.NoError(t, db.requireLevel(t.Context(), LevelNewest+1))
+	require.NoError(t, db.RaiseLevel(t.Context(), LevelNewest+1))
 	require.Equal(t, LevelNewest+1, cluster.level)
 
 	cluster.hold = nil

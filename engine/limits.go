@@ -55,15 +55,6 @@ func (db *DB) SetSeriesLimits(limits SeriesLimits) { db.limiter.Set(limits) }
 // fit in it.
 func (db *DB) LimitUses() []LimitUse { return db.limiter.Uses() }
 
-// Holder is an optional interface of a Committer whose node may lack replicas of some shards.
-//
-// Cluster only.
-type Holder interface {
-	// Holds returns nil if this node has a replica of the shard that can serve reads. It is safe
-	// for concurrent use.
-	Holds(shard int) error
-}
-
 // LimitNewSeries returns op, or WithoutNewSeries(op) if this node has no memory left for series. A leader
 // calls it before it proposes an operation, because the sender may have no replica, or one that lags.
 func (r *Replicas) LimitNewSeries(op []byte) []byte {

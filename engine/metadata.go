@@ -41,17 +41,14 @@ func (db *DB) describe(ctx context.Context, mds []model.Metadata) ([]model.Metad
 // entries added since its last call, whose samples may follow.
 func (db *DB) metadataExpirer() func(context.Context) error {
 	candidates := db.meta.Metadata("")
-	search := &metadataSearch{reader: db}
-	if db.caps.reader != nil {
-		search.reader = db.caps.reader.Reader()
-	}
+	search := &metadataSearch{}
 	return func(ctx context.Context) error {
 		defer func() { candidates = db.meta.Metadata("") }()
 		if len(candidates) == 0 || !db.committer.Leads(0) || db.opts.Passive || db.writable() != nil {
 			return nil
 		}
 		err := db.opts.Jobs.Run(ctx, budget.JobMetadataExpiry, budget.NoShard, func(ctx context.Context) error {
-			tombstones, err := search.expired(ctx, candidates, db.opts.Clock.Now())
+			tombstones, err := search.expired(ctx, db.committer.Reader(), candidates, db.opts.Clock.Now())
 			if err == nil {
 				_, err = db.describe(ctx, tombstones)
 			}
@@ -69,14 +66,13 @@ const inactiveMetadataInterval = 24 * time.Hour
 
 // metadataSearch finds the metadata of metrics without stored series.
 type metadataSearch struct {
-	reader   model.Reader
 	searched time.Time       // the last search of the history
 	inactive map[string]bool // the metrics that only that search has found
 }
 
 // expired returns the tombstones that are due. An old store always has inactive metrics, so they cause only a daily
 // search of all blocks, unless the metadata exceeds half of its limit.
-func (s *metadataSearch) expired(ctx context.Context, candidates []model.Metadata, now time.Time) ([]model.Metadata, error) {
+func (s *metadataSearch) expired(ctx context.Context, r model.Reader, candidates []model.Metadata, now time.Time) ([]model.Metadata, error) {
 	bytes := int64(0)
 	for _, md := range candidates {
 		bytes += metastore.MetadataBytes(md)
@@ -84,11 +80,11 @@ func (s *metadataSearch) expired(ctx context.Context, candidates []model.Metadat
 	if now.Sub(s.searched).Abs() >= inactiveMetadataInterval || bytes > metastore.MaxMetadataBytes/2 {
 		s.inactive = nil
 	}
-	inactive, err := s.absentSince(ctx, candidates, now.Add(-time.Hour).UnixMilli())
+	inactive, err := absentSince(ctx, r, candidates, now.Add(-time.Hour).UnixMilli())
 	if err != nil || !slices.ContainsFunc(inactive, func(md model.Metadata) bool { return !s.inactive[md.Metric] }) {
 		return nil, err
 	}
-	tombstones, err := s.absentSince(block.Sequential(ctx), inactive, -maxTime)
+	tombstones, err := absentSince(block.Sequential(ctx), r, inactive, -maxTime)
 	if err != nil {
 		return nil, err
 	}
@@ -104,8 +100,8 @@ func (s *metadataSearch) expired(ctx context.Context, candidates []model.Metadat
 }
 
 // absentSince returns tombstones for the candidates that have no samples from minT on.
-func (s *metadataSearch) absentSince(ctx context.Context, candidates []model.Metadata, minT int64) ([]model.Metadata, error) {
-	names, err := s.reader.LabelValues(ctx, "__name__", &model.SelectRequest{MinT: minT, MaxT: maxTime})
+func absentSince(ctx context.Context, r model.Reader, candidates []model.Metadata, minT int64) ([]model.Metadata, error) {
+	names, err := r.LabelValues(ctx, "__name__", &model.SelectRequest{MinT: minT, MaxT: maxTime})
 	if err != nil {
 		return nil, err
 	}

@@ -233,8 +233,8 @@ func TestDelayContinuesWhileANodeIsDown(t *testing.T) {
 	keys := h.keys(bucket.KindTier)
 	h.restart()
 	h.dropEverything()
-	replicas := &replicaUses{Committer: h.db.committer, uses: (&Replicas{db: h.db}).ObjectUses(func(int) bool { return true })}
-	h.db.replaceCommitter(replicas)
+	replicas := &replicaUses{Peers: h.db.committer.Peers(), uses: (&Replicas{db: h.db}).ObjectUses(func(int) bool { return true })}
+	h.db.committer = withPeers{h.db.committer, replicas}
 	for day := range replicator.TierHoldPasses + 1 {
 		if replicas.err = nil; day%10 == 9 || day == replicator.TierHoldPasses {
 			replicas.err = errors.New("node n3 is down")
@@ -303,8 +303,8 @@ func TestShorterKeepRequiresAllNodes(t *testing.T) {
 	require.NoError(t, collect())
 	h.opts.Objects.BackupKeep = short
 	h.restart()
-	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.replaceCommitter(replicas)
+	replicas := &replicaUses{Peers: h.db.committer.Peers()}
+	h.db.committer = withPeers{h.db.committer, replicas}
 	for _, replicas.uses = range [][]ObjectUse{nil, keeps(short, 0), keeps(short, 2*short), keeps(short, long)} {
 		require.NoError(t, collect(), "%v", replicas.uses)
 	}

@@ -305,9 +305,9 @@ func TestGarbageCollectionListsOncePerDay(t *testing.T) {
 	}
 }
 
-// replicaUses is a Committer that reports the tier objects of other replicas.
+// replicaUses reports the tier objects of other replicas.
 type replicaUses struct {
-	Committer
+	Peers
 	uses []ObjectUse
 	err  error
 }
@@ -331,8 +331,8 @@ func TestGarbageCollectionOfTierObjects(t *testing.T) {
 	use := func(closed uint64, keys ...string) ObjectUse {
 		return ObjectUse{ObjectUse: shard.ObjectUse{Keys: keys, Closed: closed}}
 	}
-	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.replaceCommitter(replicas)
+	replicas := &replicaUses{Peers: h.db.committer.Peers()}
+	h.db.committer = withPeers{h.db.committer, replicas}
 	for i, step := range []struct {
 		uses []ObjectUse
 		err  error

@@ -64,30 +64,6 @@ func (o *Options) newBucket(dir string) *block.Bucket {
 		CacheBytes: max(0, o.Objects.CacheBytes), MemoryBytes: max(0, o.Objects.MemoryBytes), Reserve: 2 * max(0, o.MinFreeBytes), Logger: o.Logger})
 }
 
-// Member is an optional interface of a replicated Committer. Options.Objects requires it.
-//
-// Cluster only.
-type Member interface {
-	// ClusterID returns the ID of the cluster, or "" until it has formed.
-	ClusterID() string
-	// NodeName returns this node's name, which is unique in the cluster.
-	NodeName() string
-	// Holds returns an error unless this node has a complete replica of the shard.
-	Holds(shard int) error
-	// Ready returns an error while this node is starting, or one of its replicas is behind.
-	Ready() error
-}
-
-// StalenessReporter is an optional interface of a replicated Committer. Without it, continuous backup assumes
-// that a node applies each change before any node acknowledges it.
-//
-// Cluster only.
-type StalenessReporter interface {
-	// ReplicaStaleness returns a duration d such that the local replica of a shard has applied every change that
-	// was acknowledged more than d ago. Shard -1 is the metadata. It must not block, because Apply calls it.
-	ReplicaStaleness(shard int) time.Duration
-}
-
 // ObjectUse describes the objects that one replica needs.
 //
 // Cluster only.
@@ -96,15 +72,6 @@ type ObjectUse struct {
 	shard.ObjectUse
 	// BackupKeep is ObjectOptions.BackupKeep on the replica's node. Older versions do not report it.
 	BackupKeep time.Duration `json:"backupKeep,omitempty"`
-}
-
-// ObjectUser is an optional interface of a replicated Committer. Without it, tier objects and backups
-// are never deleted.
-//
-// Cluster only.
-type ObjectUser interface {
-	// ObjectUses returns the results of Replicas.ObjectUses on all nodes. It fails unless every node responds.
-	ObjectUses(ctx context.Context) ([]ObjectUse, error)
 }
 
 // ObjectUses describes the local replicas that have data, and those for which expected returns true.
@@ -261,7 +228,7 @@ func (db *DB) prepareObjects() {
 		Failed:    db.failed,
 		Leads:     db.leads,
 		Commit:    db.commitUrgently,
-		Confirmer: func() tier.Confirmer { return db.caps.tier },
+		Confirmer: func() tier.Confirmer { return db.committer.Peers() },
 	}
 	if o.Objects.Store != nil && db.meta != nil { // Check opens the WAL without the metadata.
 		db.replicator = replicator.New(db.replicatorEnv(), o.Passive)
@@ -300,10 +267,10 @@ func (db *DB) replicatorEnv() *replicator.Env {
 		ChangeUrgently: db.changeRecordsUrgently,
 		ReadOnly:       db.disk.ReadOnly,
 		Failed:         db.failed,
-		Member:         func() replicator.Member { return db.caps.member },
+		Member:         func() replicator.Member { return db.committer },
 		Leads:          db.leads,
 		Time:           db.clusterTime,
-		Staleness:      db.caps.replicaStaleness,
+		Staleness:      db.replicaStaleness,
 		Uses:           db.allObjectUses,
 	}
 }
@@ -321,17 +288,11 @@ func (db *DB) pauseWrites() (resume func()) {
 
 // allObjectUses returns the objects that the replicas of all nodes use.
 func (db *DB) allObjectUses(ctx context.Context) (all []replicator.Use, err error) {
-	var uses []ObjectUse
-	switch {
-	case db.caps.objectUser != nil:
-		if uses, err = db.caps.objectUser.ObjectUses(ctx); err != nil {
-			return nil, err
-		}
-	case db.opts.Replicate == nil:
-		uses = (&Replicas{db}).ObjectUses(func(int) bool { return true })
-	default:
-		return nil, errors.New("the Committer does not implement ObjectUser")
+	uses, err := db.committer.Peers().ObjectUses(ctx)
+	if err != nil {
+		return nil, err
 	}
+
 	for _, use := range uses {
 		all = append(all, replicator.Use(use))
 	}

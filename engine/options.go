@@ -147,11 +147,9 @@ type Options struct {
 	OnFailure func(error)
 	// Replicate, if set, creates the Committer that replaces the standalone one. A cluster uses it
 	// to attach to the engine. Open calls it once, after opening all files and before replaying the
-	// WAL.
+	// WAL. Start calls it before the shards are loaded, so that writes are accepted while they load.
+	// It must therefore call Replicas.Load, as cluster.Start does.
 	Replicate func(*Replicas) (Committer, error)
-	// ReplicateEarly makes Start call Replicate before the shards are loaded, so that writes are
-	// accepted while they load. Replicate must then call Replicas.Load, as cluster.Start does.
-	ReplicateEarly bool
 	// Failpoint is called with the name of each step at which tests can inject a crash. It is nil
 	// outside tests.
 	Failpoint func(name string)

@@ -132,23 +132,21 @@ func TestLargestPolicyIsRecorded(t *testing.T) {
 	require.Equal(t, RetentionSettings{Retention: oneDay, Rules: ruleList(), Bytes: -1}, w.Retention())
 }
 
-// staleLeader leads every shard, but cannot confirm that its records are current.
-type staleLeader struct{ *localLog }
+// staleRecords cannot confirm that the records of this node are current.
+type staleRecords struct{ Peers }
 
-func (staleLeader) RetentionReports(context.Context, bool) (map[string]*RetentionReport, error) {
+func (staleRecords) RetentionReports(context.Context, bool) (map[string]*RetentionReport, error) {
 	return nil, model.ErrUnavailable
 }
-
-func (staleLeader) SizeCutoffs(context.Context, int64) map[string]*int64 { return nil }
 
 func TestStaleLeaderDeletesNothing(t *testing.T) {
 	w := newRuleWorld(t, 10*oneDay, keepRule("a", 5*oneDay))
 	w.fill(10)
-	local := w.committer.(*localLog)
-	w.replaceCommitter(staleLeader{local})
+	local := w.committer
+	w.committer = withPeers{local, staleRecords{local.Peers()}}
 	w.after(13 * time.Hour)
 	w.has(5, 10, 10)
-	w.replaceCommitter(local)
+	w.committer = local
 	w.confirm()
 	w.has(4, 9, 9)
 }
@@ -259,17 +257,17 @@ func TestFirstPolicyAfterFullDisk(t *testing.T) {
 	require.Equal(t, retention.Default, w.Retention().Retention)
 }
 
-// withPeer gives an engine one other member.
-type withPeer struct {
-	*localLog
+// onePeer gives an engine one other member.
+type onePeer struct {
+	Peers
 	report *RetentionReport // nil: it is down
 }
 
-func (p *withPeer) RetentionReports(context.Context, bool) (map[string]*RetentionReport, error) {
+func (p *onePeer) RetentionReports(context.Context, bool) (map[string]*RetentionReport, error) {
 	return map[string]*RetentionReport{"n2": p.report}, nil
 }
 
-func (p *withPeer) SizeCutoffs(context.Context, int64) map[string]*int64 {
+func (p *onePeer) SizeCutoffs(context.Context, int64) map[string]*int64 {
 	return map[string]*int64{"n2": nil}
 }
 
@@ -281,9 +279,9 @@ func TestFirstPolicyWhileNodeIsDown(t *testing.T) {
 	}{{0, 390 * oneDay, retention.Default, 1}, {0, 1000 * oneDay, -1, 1}, {30 * oneDay, 1000 * oneDay, 30 * oneDay, 0}} {
 		w := newRuleWorld(t, c.set)
 		id := retention.New(nil, w.retention.Settings(), true).Report().Settings
-		peer := &withPeer{localLog: w.committer.(*localLog)}
+		peer := &onePeer{Peers: w.committer.Peers()}
 		w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: retention.PolicyKey, Delete: true}}}))
-		w.replaceCommitter(peer)
+		w.committer = withPeers{w.committer, peer}
 		*w.retention.Report() = RetentionReport{Settings: id, New: true}
 		w.after(time.Minute)
 		require.Regexp(t, "^No retention policy is recorded yet.*: n2.$", w.warnings())
@@ -302,8 +300,8 @@ func TestReductionWhileNodeIsDown(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
 	w.fill(30)
 	next := RetentionSettings{Retention: 10 * oneDay}
-	peer := &withPeer{w.committer.(*localLog), retention.New(nil, next, false).Report()}
-	w.replaceCommitter(peer)
+	peer := &onePeer{w.committer.Peers(), retention.New(nil, next, false).Report()}
+	w.committer = withPeers{w.committer, peer}
 	w.must(w.SetRetention(t.Context(), next))
 	want := &Withheld{Samples: 60}
 	require.Equal(t, want, w.Stats().Withheld)
@@ -414,8 +412,8 @@ func TestExpiryInTierIsLogged(t *testing.T) {
 func TestUnknownBackupKeepWarns(t *testing.T) {
 	h := newHistory(t, 3, ObjectOptions{BackupKeep: time.Hour})
 	h.workForADay()
-	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.replaceCommitter(replicas)
+	replicas := &replicaUses{Peers: h.db.committer.Peers()}
+	h.db.committer = withPeers{h.db.committer, replicas}
 	for _, other := range []time.Duration{0, time.Hour} {
 		replicas.uses = keeps(time.Hour, other)
 		h.nextDay()
@@ -427,15 +425,15 @@ func TestUnknownBackupKeepWarns(t *testing.T) {
 // replaying is a member whose only peer has the same settings. Until replay has run, its replicas lack
 // committed samples.
 type replaying struct {
-	withPeer
+	Committer
 	w        *ruleWorld
 	replayed bool
 	missing  error // returned by Holds
 }
 
 func newReplaying(w *ruleWorld) *replaying {
-	r := &replaying{withPeer: withPeer{localLog: w.committer.(*localLog)}, w: w}
-	w.replaceCommitter(r)
+	r := &replaying{Committer: w.committer, w: w}
+	w.committer = r
 	return r
 }
 
@@ -446,11 +444,18 @@ func (r *replaying) replay() {
 
 func (r *replaying) Holds(int) error { return r.missing }
 
-func (r *replaying) RetentionReports(_ context.Context, shards bool) (map[string]*RetentionReport, error) {
-	if shards && !r.replayed {
+func (r *replaying) Peers() Peers { return replayingPeers{&onePeer{Peers: r.Committer.Peers()}, r} }
+
+type replayingPeers struct {
+	*onePeer
+	member *replaying
+}
+
+func (p replayingPeers) RetentionReports(_ context.Context, shards bool) (map[string]*RetentionReport, error) {
+	if shards && !p.member.replayed {
 		return nil, model.ErrUnavailable
 	}
-	return map[string]*RetentionReport{"n2": r.w.retention.Report()}, nil
+	return map[string]*RetentionReport{"n2": p.member.w.retention.Report()}, nil
 }
 
 func TestWithheldCountsReplayedSamples(t *testing.T) {

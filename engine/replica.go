@@ -16,7 +16,7 @@ import (
 // Cluster only.
 type Replicas struct{ db *DB }
 
-// Load loads the shards if they are not loaded yet; see Options.ReplicateEarly. No shard may be
+// Load loads the shards if they are not loaded yet; see Options.Replicate. No shard may be
 // used before Load returns. If others is not nil, it commits the writes that arrive until the
 // engine is open. These writes identify series by their labels, so they need no local replica.
 func (r *Replicas) Load(others Committer) error {

@@ -71,20 +71,7 @@ var ErrBadRule = errors.New("invalid retention rule")
 // ErrRetentionNotAgreed means that a reduction cannot be confirmed, because a member is down or has other settings.
 var ErrRetentionNotAgreed = retention.ErrNotAgreed
 
-// RetentionPeers is an optional interface of a Committer. Without it, the node is the only member.
-//
-// Cluster only.
-type RetentionPeers interface {
-	// RetentionReports waits until this node has applied all committed changes of records, and if shards
-	// is true, of its replicas too. It then returns the current report of every other member by name, or
-	// nil for a member that does not respond. It is safe for concurrent use.
-	RetentionReports(ctx context.Context, shards bool) (map[string]*RetentionReport, error)
-	// SizeCutoffs returns Replicas.SizeCutoff of every other member by name, or nil for a member that does
-	// not report it. It is safe for concurrent use.
-	SizeCutoffs(ctx context.Context, limit int64) map[string]*int64
-}
-
-// RetentionReport returns this node's report for RetentionPeers. The caller must not modify it.
+// RetentionReport returns this node's report for Peers.RetentionReports. The caller must not modify it.
 func (r *Replicas) RetentionReport() *RetentionReport { return r.db.retention.Report() }
 
 // SizeCutoff returns the time, in milliseconds, before which a size limit would delete the samples of the
@@ -252,8 +239,9 @@ func (db *DB) initRetention() {
 		Jobs:              db.opts.Jobs,
 		Shards:            db.set,
 		Records:           db.meta,
+		Replicated:        db.opts.Replicate != nil,
 		Attended:          db.opts.LongRunning || db.opts.Replicate != nil,
-		Holds:             db.caps.holds,
+		Holds:             db.holds,
 		LocalReader:       func(i int) model.Reader { return &part{db: db, shards: db.shards()[i : i+1]} },
 		ChangeUrgently:    db.changeRecordsUrgently,
 		ReadOnly:          db.disk.ReadOnly,
@@ -261,7 +249,7 @@ func (db *DB) initRetention() {
 		BackupKeepUnknown: db.backupKeepUnknown,
 		Leads:             db.leads,
 		Time:              db.clusterTime,
-		Peers:             func() retention.Peers { return db.caps.peers },
+		Peers:             func() retention.Peers { return db.committer.Peers() },
 	}
 	db.retention = retention.New(env, s, db.hasNoWrites())
 	db.retention.SetDiskLimit(db.opts.diskLimit(db.dir))

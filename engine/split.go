@@ -14,15 +14,6 @@ import (
 // ErrBadSplit means that a requested number of shards is invalid.
 var ErrBadSplit = errors.New("invalid number of shards")
 
-// Splitter is an optional interface of a Committer. Without it, shards cannot be split.
-//
-// Cluster only.
-type Splitter interface {
-	// Split commits a payload as a log entry of its own, in a shard that this node leads. It fails like
-	// Committer.Commit. Every replica must apply the entry with Replica.Split.
-	Split(ctx context.Context, shard int, payload []byte) error
-}
-
 // SplitStatus describes the progress of DB.Split, as far as this node knows.
 type SplitStatus struct {
 	Shards int `json:"shards"` // current number
@@ -59,9 +50,6 @@ func (db *DB) Split(ctx context.Context, target int) (err error) {
 	}
 	if target == shards {
 		return nil
-	}
-	if db.caps.splitter == nil {
-		return fmt.Errorf("%w: the Committer does not implement Splitter", model.ErrUnavailable)
 	}
 	put, err := splitter.Plan{From: db.SplitStatus().From, Target: target}.Put()
 	if err != nil {
@@ -203,20 +191,16 @@ func (r *Replica) Split(ctx context.Context, payload []byte, at Mark, fork bool)
 func (db *DB) newSplitter() *splitter.Splitter {
 	return splitter.New(splitter.Env{
 		Passive:       db.opts.Passive,
+		Replicated:    db.opts.Replicate != nil,
 		Clock:         db.opts.Clock,
 		Logger:        db.opts.Logger,
 		Shards:        db.set,
 		Record:        func(key string) model.Record { return db.meta.Record(key) },
 		WatchRecords:  func(prefix string) (<-chan struct{}, func()) { return db.meta.Watch(prefix) },
 		ChangeRecords: func(ctx context.Context, c *model.RecordChange) error { return db.committer.ChangeRecords(ctx, c) },
-		CanSplit:      db.canSplit,
 		Leads:         db.leads,
 		ProposeSplit:  db.proposeSplit,
 	})
-}
-
-func (db *DB) canSplit() bool {
-	return db.caps.splitter != nil && !(db.opts.Passive && db.opts.Replicate != nil)
 }
 
 // proposeSplit flushes the shard first, because writes wait while the split flushes the rest.
@@ -227,7 +211,7 @@ func (db *DB) proposeSplit(ctx context.Context, i int, after model.Layout) error
 	if err := db.flushShard(ctx, i); err != nil {
 		return err
 	}
-	return db.caps.splitter.Split(ctx, i, shard.SplitPayload(after, db.set.PairLabel))
+	return db.committer.Split(ctx, i, shard.SplitPayload(after, db.set.PairLabel))
 }
 
 // addShard opens a shard that a split has created, and passes it to publish.

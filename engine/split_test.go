@@ -176,7 +176,7 @@ func TestSplitOvertakesOperations(t *testing.T) {
 			f.append(scrape(0))
 			f.stop() // the test replaces the committer
 			f.wg.Wait()
-			f.replaceCommitter(&splitBeforeCommit{localLog: f.committer.(*localLog)})
+			f.committer = &splitBeforeCommit{localLog: f.committer.(*localLog)}
 			c.do(f)
 			samples := 0
 			for _, x := range f.read() {

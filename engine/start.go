@@ -43,8 +43,8 @@ func (s *Starting) Wait() (*DB, error) {
 
 // Append is like DB.Append, and may be called before or after Wait returns. While the shards load
 // and the WAL is replayed, the batch is written to the WAL with its labels and replayed last. With
-// Options.ReplicateEarly, it is sent to the other replicas instead. Append waits until the DB is
-// open if only Options.Replicate is set, or if part of the batch might be rejected.
+// Options.Replicate, it is sent to the other replicas instead. Append waits until the DB is
+// open if part of the batch might be rejected.
 func (s *Starting) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	for begun := s.early.begun; ; begun = nil {
 		select {

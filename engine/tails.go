@@ -45,7 +45,7 @@ func (t Tails) Leads(i int) bool { return t.db.leads(i) }
 // Current reports whether this node has a complete replica of a shard that has recently been up to date. A replica
 // can be removed at any time, so only a result that was obtained after Open applies to a Tail.
 func (t Tails) Current(i int) bool {
-	return t.db.caps.replicaStaleness(i) < maxTailStaleness && t.db.caps.holds(i)
+	return t.db.replicaStaleness(i) < maxTailStaleness && t.db.holds(i)
 }
 
 // Open opens a Tail of one of the shards in Layout.

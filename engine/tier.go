@@ -10,27 +10,10 @@ import (
 	"github.com/strandline-db/strandline/shard"
 )
 
-// TierCommitter is an optional interface of a Committer. The object-store tier requires it.
-//
-// Cluster only.
-type TierCommitter interface {
-	// ConfirmObject returns nil if a quorum of a shard's replicas, counting the local one, agrees that
-	// the object holds the samples of an open seal. See Replicas.VerifyObject.
-	ConfirmObject(ctx context.Context, shard int, seal uint64, o ObjectRef) error
-	// ConfirmLocal returns nil if no other replica of a shard uses the tier. See Replicas.UsesTier.
-	ConfirmLocal(ctx context.Context, shard int) error
-}
-
 // ObjectRef identifies a block in the object store.
 //
 // Cluster only.
 type ObjectRef = shard.ObjectRef
-
-// ConfirmObject implements TierCommitter. There is no other replica.
-func (*localLog) ConfirmObject(context.Context, int, uint64, ObjectRef) error { return nil }
-
-// ConfirmLocal implements TierCommitter.
-func (*localLog) ConfirmLocal(context.Context, int) error { return nil }
 
 // MaintainTier runs the work of the object-store tier that is due. It uploads old blocks of the shards
 // that this node leads, and replaces local blocks with uploaded ones. If Objects.TierAfter is 0, it

@@ -14,7 +14,7 @@ var errWriteTooLarge = fmt.Errorf("%w: the write would leave less than half of m
 // space first, so that the WAL cannot fill the disk between two checks of the free space.
 func (db *DB) commitWithinDisk(ctx context.Context, ops []Op, bytes int64) error {
 	// In read-only mode, only urgent writes come this far. They are small, and have a limit of their own.
-	if db.caps.local == nil || db.disk.ReadOnly() {
+	if db.opts.Replicate != nil || db.disk.ReadOnly() {
 		return db.commitOps(ctx, ops)
 	}
 

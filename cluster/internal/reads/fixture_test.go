@@ -105,6 +105,8 @@ type fakeCommitter struct {
 }
 
 func (fakeCommitter) Leads(int) bool                   { return false }
+func (fakeCommitter) Holds(int) error                  { return nil }
+func (fakeCommitter) Peers() engine.Peers              { return fakePeers{} }
 func (fakeCommitter) Close() error                     { return nil }
 func (fakeCommitter) Flush(context.Context, int) error { return nil }
 func (fakeCommitter) ChangeRecords(context.Context, *model.RecordChange) error {
@@ -127,6 +129,14 @@ func (f fakeCommitter) Commit(_ context.Context, ops []engine.Op) error {
 		}
 	}
 	return nil
+}
+
+type fakePeers struct {
+	engine.Peers // methods that no test reaches
+}
+
+func (fakePeers) RetentionReports(context.Context, bool) (map[string]*engine.RetentionReport, error) {
+	return nil, nil
 }
 
 // fakeNode implements Locator and Freshness.

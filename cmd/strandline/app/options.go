@@ -59,7 +59,6 @@ func engineOptions(env *environment) *engine.Options {
 		MaxLevel:             c.MaxFeatureLevel,
 		MaxOpenFiles:         blockFilesWithin(maxOpenFiles()),
 		LongRunning:          !env.host.embedded,
-		ReplicateEarly:       true,
 	}
 	if c.AdaptsMinFreeBytes() {
 		o.MinFreeBytes = 0

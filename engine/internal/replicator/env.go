@@ -48,12 +48,12 @@ type Env struct {
 	ChangeUrgently func(context.Context, *model.RecordChange) error // also in read-only mode
 	ReadOnly       func() bool
 	Failed         func() bool
-	Member         func() Member // nil on a standalone server
 
-	// These are called only after Start.
+	// These are called only once the engine has its Committer.
+	Member    func() Member
 	Leads     func(shard int) bool
 	Time      func(ctx context.Context, now time.Time) time.Time // the cluster's time at a local clock reading
-	Staleness func(shard int) time.Duration                      // see engine.StalenessReporter
+	Staleness func(shard int) time.Duration                      // see engine.Committer.ReplicaStaleness
 	Uses      func(context.Context) ([]Use, error)               // of all replicas, or none
 }
 
@@ -81,10 +81,9 @@ func (s urgentStore) ChangeRecords(ctx context.Context, c *model.RecordChange) e
 	return s.env.ChangeUrgently(ctx, c)
 }
 
-// Member is engine.Member.
+// Member is the part of engine.Committer that describes this node.
 type Member interface {
-	ClusterID() string
-	NodeName() string
+	Identity() (owner, node string)
 	Holds(shard int) error
 	Ready() error
 }

@@ -63,7 +63,10 @@ func (n *fakeNode) PauseWrites() func()                             { return fun
 func (n *fakeNode) Record(key string) model.Record                  { return n.records[key] }
 func (n *fakeNode) Revision() uint64                                { return n.rev }
 func (n *fakeNode) DirID() string                                   { return "dir" }
-func (n *fakeNode) Member() Member                                  { return nil }
+func (n *fakeNode) Member() Member                                  { return n }
+func (n *fakeNode) Identity() (owner, node string)                  { return n.DirID(), bucket.StandaloneNode }
+func (n *fakeNode) Holds(int) error                                 { return nil }
+func (n *fakeNode) Ready() error                                    { return nil }
 func (n *fakeNode) ReadOnly() bool                                  { return false }
 func (n *fakeNode) Failed() bool                                    { return false }
 func (n *fakeNode) Leads(int) bool                                  { return true }

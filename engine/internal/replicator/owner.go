@@ -162,16 +162,8 @@ func newOwner(env *Env) *Owner {
 	return o
 }
 
-// identity returns the objectState.Owner and the name of this node.
-func (o *Owner) identity() (owner, node string) {
-	if m := o.env.Member(); m != nil {
-		return m.ClusterID(), m.NodeName()
-	}
-	return o.env.DirID(), bucket.StandaloneNode
-}
-
 func (o *Owner) node() string {
-	_, node := o.identity()
+	_, node := o.env.Member().Identity()
 	return node
 }
 
@@ -181,8 +173,7 @@ func (o *Owner) holds(shard int) bool {
 	if env := o.env; shard >= env.Shards.Layout().Base && (env.Shards.All()[shard].Partition() == nil || env.WAL.Last(wal.StreamID(shard)) == 0) {
 		return false
 	}
-	m := o.env.Member()
-	return m == nil || m.Holds(shard) == nil
+	return o.env.Member().Holds(shard) == nil
 }
 
 // starting reports whether the node is still starting. The wait is limited, because a node that has only
@@ -191,10 +182,7 @@ func (o *Owner) starting() bool {
 	return o.verified.Load() == nil && !o.env.elapsed(o.started, ShipInterval) && !o.ready()
 }
 
-func (o *Owner) ready() bool {
-	m := o.env.Member()
-	return m == nil || m.Ready() == nil
-}
+func (o *Owner) ready() bool { return o.env.Member().Ready() == nil }
 
 func (o *Owner) emptyState() *objectState {
 	return &objectState{Nodes: map[string]nodeClaims{}, Streams: make([]streamProgress, o.env.Shards.Layout().Base+1)}
@@ -228,7 +216,7 @@ func (o *Owner) read() *objectState {
 // current is like read, but returns an empty state unless the record is this owner's.
 func (o *Owner) current() *objectState {
 	s := o.read()
-	if owner, _ := o.identity(); s.Owner != owner || s.Store == o.outdated {
+	if owner, _ := o.env.Member().Identity(); s.Owner != owner || s.Store == o.outdated {
 		return o.emptyState()
 	}
 	return s
@@ -279,7 +267,7 @@ func (o *Owner) replaceStore(ctx context.Context, store string, reason func(*obj
 			return errUnchanged
 		}
 		*s = *o.emptyState()
-		s.Owner, _ = o.identity()
+		s.Owner, _ = o.env.Member().Identity()
 		s.Store, s.Since = bucket.NewID(), bucket.Millis(o.env.Clock.Now())
 		s.MixedAt = neverMixed
 		if store != "" {
@@ -302,7 +290,7 @@ func (o *Owner) replaceStore(ctx context.Context, store string, reason func(*obj
 
 // bind returns the record, after making sure that it belongs to this owner.
 func (o *Owner) bind(ctx context.Context) (*objectState, error) {
-	owner, node := o.identity()
+	owner, node := o.env.Member().Identity()
 	s := o.read()
 	switch {
 	case owner == "":

@@ -41,7 +41,7 @@ type Reduction struct {
 
 // ConfirmReduction implements engine.DB.ConfirmReduction, except that it deletes no samples.
 func (m *Manager) ConfirmReduction(ctx context.Context, id string) (*Reduction, error) {
-	peers, err := m.peerReports(ctx, false)
+	peers, err := m.env.Peers().RetentionReports(ctx, false)
 	if err != nil {
 		return nil, err
 	}

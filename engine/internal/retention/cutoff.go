@@ -74,8 +74,8 @@ func (m *Manager) SizeLimitUnblocked() bool {
 // its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
 func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
 	kept = planSize(m.retainedBlocks(), now.UnixMilli(), limit).eventual
-	if c := m.env.Peers(); c != nil && limit > 0 {
-		cutoffs := c.SizeCutoffs(ctx, limit)
+	if limit > 0 {
+		cutoffs := m.env.Peers().SizeCutoffs(ctx, limit)
 		for _, name := range slices.Sorted(maps.Keys(cutoffs)) {
 			if cutoffs[name] == nil {
 				unknown = append(unknown, name)

@@ -47,6 +47,7 @@ func TestIncompletePeriod(t *testing.T) {
 			env.Shards = threeShards{env.Shards, s}
 			env.Holds = func(i int) bool { return i == 0 }
 			peers := fakePeers{}
+			env.Replicated = true
 			env.Peers = func() Peers { return peers }
 			for i, s := range steps {
 				peers["a"] = reportOf(1, s.a)
@@ -82,6 +83,7 @@ func (s threeShards) All() []*shard.Shard { return []*shard.Shard{s.empty, s.emp
 
 func TestSuspensionWithdrawsSharedCutoff(t *testing.T) {
 	env, _ := newFakeEnv(t)
+	env.Replicated = true
 	env.Peers = func() Peers { return fakePeers{"a": {New: true, Settings: Settings{Bytes: 1000}.id(), Bytes: 999}} }
 	m := New(env, Settings{Bytes: 1000}, true)
 	m.Ops(t.Context(), start)

@@ -27,6 +27,8 @@ type Env struct {
 	Shards  Shards
 	Records Records
 
+	// Replicated reports that the node is a member of a cluster, whose leaders must agree on a cutoff.
+	Replicated bool
 	// Attended reports that an operator can confirm the deletion of samples that have become overdue during a long downtime, or
 	// of future ones under a retention of minutes.
 	Attended bool
@@ -40,7 +42,7 @@ type Env struct {
 
 	Leads func(shard int) bool
 	Time  func(ctx context.Context, now time.Time) time.Time // the cluster's time at a local clock reading
-	Peers func() Peers                                       // nil if there are no other members
+	Peers func() Peers                                       // never returns nil
 }
 
 // Shards are the local replicas.
@@ -56,8 +58,9 @@ type Records interface {
 	SetAge(*timing.Age) error
 }
 
-// Peers is engine.RetentionPeers.
+// Peers is the part of engine.Peers that retention uses.
 type Peers interface {
+	// RetentionReports also synchronizes the records, so that an outdated policy deletes nothing.
 	RetentionReports(ctx context.Context, shards bool) (map[string]*Report, error)
 	SizeCutoffs(ctx context.Context, limit int64) map[string]*int64
 }

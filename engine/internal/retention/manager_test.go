@@ -57,7 +57,7 @@ func (n *fakeNode) Record(key string) model.Record                  { return n.r
 func (n *fakeNode) SetAge(*timing.Age) error                        { return nil }
 func (n *fakeNode) Leads(int) bool                                  { return true }
 func (n *fakeNode) Time(_ context.Context, now time.Time) time.Time { return now }
-func (n *fakeNode) Peers() Peers                                    { return nil }
+func (n *fakeNode) Peers() Peers                                    { return fakePeers(nil) }
 
 func (n *fakeNode) Records(prefix string) []model.Record {
 	return slices.DeleteFunc(slices.Collect(maps.Values(n.records)), func(r model.Record) bool { return !strings.HasPrefix(r.Key, prefix) })

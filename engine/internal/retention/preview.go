@@ -36,7 +36,7 @@ type Effect struct {
 // Preview implements engine.DB.PreviewRetentionSettings for valid settings. sampleBytes is the average size of a
 // sample.
 func (m *Manager) Preview(ctx context.Context, r model.Reader, s Settings, sampleBytes float64) (_ []Effect, warnings []string, _ error) {
-	peers, err := m.peerReports(ctx, false)
+	peers, err := m.env.Peers().RetentionReports(ctx, false)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -91,15 +91,6 @@ func (m *Manager) recordedPolicy() *policyRecord {
 // Policy returns the recorded policy.
 func (m *Manager) Policy() *Policy { return m.recordedPolicy().policy }
 
-// peerReports synchronizes the records, so that an outdated policy deletes nothing, and returns the
-// reports of the other members.
-func (m *Manager) peerReports(ctx context.Context, shards bool) (map[string]*Report, error) {
-	if c := m.env.Peers(); c != nil {
-		return c.RetentionReports(ctx, shards)
-	}
-	return nil, nil
-}
-
 // firstPolicy returns the policy of a store without a record, or nil if another member must provide it.
 func (m *Manager) firstPolicy(peers map[string]*Report, now time.Time) *Policy {
 	// Samples of any age are accepted until a policy is recorded, and the default must not delete them.
@@ -142,9 +133,9 @@ func (m *Manager) firstPolicy(peers map[string]*Report, now time.Time) *Policy {
 // updatePolicy brings the records up to date with the settings of the members. It returns the policy in effect, which
 // is nil if none is recorded, and whether only its size limit applies because overdue samples await a confirmation.
 func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, overdue bool, _ error) {
-	peers, err := m.peerReports(ctx, false)
+	peers, err := m.env.Peers().RetentionReports(ctx, false)
 	if err == nil && !m.recordedPolicy().exists {
-		peers, err = m.peerReports(ctx, true)
+		peers, err = m.env.Peers().RetentionReports(ctx, true)
 	}
 	if err != nil {
 		return nil, false, err

@@ -50,7 +50,7 @@ func (m *Manager) withdrawSizeCutoff(ctx context.Context) {
 // agreeOnSizeCutoff returns the cutoff that all leaders apply for a size limit, given the one that this node requires.
 // It records that one if it is later, and removes the record when no node is near the limit any more.
 func (m *Manager) agreeOnSizeCutoff(ctx context.Context, limit, required int64) int64 {
-	if limit <= 0 || m.env.Peers() == nil {
+	if limit <= 0 || !m.env.Replicated {
 		return required
 	}
 	now := m.env.Ages.Latest()

@@ -84,7 +84,7 @@ func (m *Manager) assessChange(ctx context.Context, a *agreement, now time.Time)
 	// during the synchronization may not be up to date, so the held shards are read first.
 	held := m.heldShards()
 	if !a.wanted.keepsAllOf(a.extended) {
-		_, err := m.peerReports(ctx, true)
+		_, err := m.env.Peers().RetentionReports(ctx, true)
 		behind = err != nil
 	}
 

@@ -36,18 +36,18 @@ func (p Plan) Put() (model.Change, error) { return planTable.Put(planKey, p) }
 
 // Env is the configuration and the dependencies of a Splitter. All of them must be safe for concurrent use.
 type Env struct {
-	Passive bool // only repeats lost splits
-	Clock   clock.Clock
-	Logger  *slog.Logger
-	Shards  Shards
+	Passive    bool // only repeats lost splits, and only unless Replicated
+	Replicated bool
+	Clock      clock.Clock
+	Logger     *slog.Logger
+	Shards     Shards
 
 	Record       func(key string) model.Record
 	WatchRecords func(prefix string) (changed <-chan struct{}, stop func())
 	// ChangeRecords also works in read-only mode.
 	ChangeRecords func(context.Context, *model.RecordChange) error
 
-	CanSplit func() bool
-	Leads    func(shard int) bool
+	Leads func(shard int) bool
 	// ProposeSplit commits the split of a shard that results in a layout.
 	ProposeSplit func(ctx context.Context, shard int, after model.Layout) error
 }
@@ -131,9 +131,11 @@ func (s *Splitter) Run(ctx context.Context) {
 // Next proposes at most one split, and reports whether any may still be due. Besides the next split of
 // the plan, that includes an earlier one that a shard has lost in a disaster recovery.
 func (s *Splitter) Next(ctx context.Context) (pending bool, _ error) {
-	if !s.env.CanSplit() {
+	// A tool must not change the shards of a cluster, whose other nodes repeat a lost split.
+	if s.env.Passive && s.env.Replicated {
 		return false, nil
 	}
+
 	s.proposing.Lock()
 	defer s.proposing.Unlock()
 	shards := s.env.Shards.All()

@@ -29,7 +29,6 @@ func (n *fakeNode) All() []*shard.Shard         { return n.shards }
 func (n *fakeNode) LayoutOf(i int) model.Layout { return model.Layout{Base: 2, Shards: i} }
 func (n *fakeNode) LacksSplit() bool            { return false }
 func (n *fakeNode) Record(string) model.Record  { return model.Record{Value: n.plan} }
-func (n *fakeNode) CanSplit() bool              { return true }
 func (n *fakeNode) Leads(int) bool              { return n.leads }
 
 func (n *fakeNode) WatchRecords(string) (<-chan struct{}, func()) { return nil, func() {} }
@@ -52,7 +51,7 @@ func newSplitter(t *testing.T, n *fakeNode, shards int, passive bool) *Splitter 
 		n.shards = append(n.shards, s)
 	}
 	return New(Env{Passive: passive, Clock: clock.Real{}, Logger: slog.New(slog.DiscardHandler), Shards: n,
-		Record: n.Record, WatchRecords: n.WatchRecords, ChangeRecords: n.ChangeRecords, CanSplit: n.CanSplit, Leads: n.Leads, ProposeSplit: n.ProposeSplit})
+		Record: n.Record, WatchRecords: n.WatchRecords, ChangeRecords: n.ChangeRecords, Leads: n.Leads, ProposeSplit: n.ProposeSplit})
 }
 
 func TestNext(t *testing.T) {

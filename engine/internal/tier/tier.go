@@ -50,7 +50,7 @@ type Env struct {
 	Failed    func() bool
 	Leads     func(shard int) bool
 	Commit    func(ctx context.Context, shard int, ops [][]byte) error // also in read-only mode
-	Confirmer func() Confirmer                                         // nil if the tier is not supported
+	Confirmer func() Confirmer                                         // called only after Start
 }
 
 // Shards are the local replicas.
@@ -59,7 +59,7 @@ type Shards interface {
 	Layout() model.Layout
 }
 
-// Confirmer is engine.TierCommitter.
+// Confirmer is the part of engine.Peers that the tier uses.
 type Confirmer interface {
 	ConfirmObject(ctx context.Context, shard int, seal uint64, o shard.ObjectRef) error
 	ConfirmLocal(ctx context.Context, shard int) error
@@ -195,7 +195,7 @@ func (t *Tier) step(ctx context.Context, i int) error {
 // its disk. Only then can the objects be deleted. It reports whether it has removed any.
 func (t *Tier) release(ctx context.Context, i int) bool {
 	env, seals := t.env, t.env.Shards.All()[i].Seals()
-	if len(seals) == 0 || env.Confirmer() == nil || !env.Leads(i) || t.Uses(i) != nil {
+	if len(seals) == 0 || !env.Leads(i) || t.Uses(i) != nil {
 		return false
 	}
 	var ops [][]byte
@@ -300,8 +300,8 @@ func (t *Tier) Foreign(key string) bool {
 // compactions and purges do not wait for the store.
 func (t *Tier) seal(ctx context.Context, i int, w model.TimeRange) error {
 	env := t.env
-	if env.Confirmer() == nil || env.Owner == nil {
-		return fmt.Errorf("%w: the Committer does not support the object-store tier", model.ErrUnavailable)
+	if env.Owner == nil {
+		return fmt.Errorf("%w: no object store is configured", model.ErrUnavailable)
 	}
 	if !slices.ContainsFunc(env.Shards.All()[i].Seals(), func(s shard.Seal) bool { return s.MinT == w.MinT && s.Adopted > 0 }) {
 		if err := t.checkBucket(ctx); err != nil {
