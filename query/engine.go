@@ -24,11 +24,13 @@ import (
 
 // Engine evaluates PromQL. It is safe for concurrent use.
 type Engine struct {
+	// Unrestricted copies these fields, so all mutable state must be behind pointers.
+
 	opts         *Options
 	parser       parser.Parser
 	storage      *promstorage.Storage
-	pairs        *PairReader  // nil without HA deduplication
-	subqueryStep atomic.Int64 // milliseconds
+	pairs        *PairReader   // nil without HA deduplication
+	subqueryStep *atomic.Int64 // milliseconds
 
 	// The stages of a query; see pipeline.go.
 	statements *syntax.Parser
@@ -40,7 +42,7 @@ type Engine struct {
 
 	fragments *fragment.Evaluator
 	usage     *usage
-	failures  [NotFound + 1]atomic.Int64
+	failures  *[NotFound + 1]atomic.Int64
 }
 
 // New returns an engine that reads from r. It sets the defaults in the options in place.
@@ -65,6 +67,8 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 	scatterer, pairs := scattererOf(r)
 
 	e := &Engine{opts: opts, parser: NewParser(opts), pairs: pairs, usage: newUsage(maxUsageBytes, opts.Clock.Now())}
+	e.subqueryStep = new(atomic.Int64)
+	e.failures = new([NotFound + 1]atomic.Int64)
 	e.SetSubqueryStep(opts.SubqueryStep)
 	e.storage = &promstorage.Storage{Reader: Scoped(r), Limits: promstorage.Limits{MaxSeries: opts.MaxSeries, MaxSamples: int64(opts.MaxSamples)}}
 	e.statements = syntax.NewParser(e.parser, opts.MaxSamples)
@@ -154,7 +158,9 @@ func (e *Engine) Parser() parser.Parser { return e.parser }
 func (e *Engine) Options() Options { return *e.opts }
 
 // Queryable returns the storage as the engine sees it, limits included.
-func (e *Engine) Queryable() *Queryable { return &Queryable{e.storage} }
+func (e *Engine) Queryable() *Queryable {
+	return &Queryable{storage: e.storage, isScopeOptional: !e.opts.RequireScope}
+}
 
 // CacheStats are the statistics of the query cache.
 type CacheStats struct {

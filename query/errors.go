@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/syntax"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // ErrNoReader is returned by New if the reader is nil.
@@ -88,7 +89,7 @@ func KindOf(err error) Kind {
 		return Canceled
 	case isType[promql.ErrQueryTimeout](err), errors.Is(err, context.DeadlineExceeded):
 		return Timeout
-	case isType[promql.ErrStorage](err), isType[*model.CorruptionError](err):
+	case isType[promql.ErrStorage](err), isType[*model.CorruptionError](err), errors.Is(err, scope.ErrMissing):
 		return Internal
 	}
 	return Execution

@@ -41,6 +41,9 @@ type Options struct {
 	// KeepReplicas disables the automatic HA deduplication of a reader that records a replica label (model.Placed),
 	// so that queries see the series of each replica. It has no effect on a PairReader that is passed to New.
 	KeepReplicas bool
+	// RequireScope makes a query or subscription fail with scope.ErrMissing if its context has no scope. By default, it
+	// reads all series. Server only.
+	RequireScope bool
 	// SlowQuery is the duration above which a query is logged. Default: 10s. Negative: never.
 	SlowQuery time.Duration
 	// Logger receives slow queries and internal errors. Default: none.

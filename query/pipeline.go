@@ -21,6 +21,11 @@ import (
 
 // run takes a query through all stages. A failure is an *Error.
 func (e *Engine) run(ctx context.Context, req syntax.Request, o *QueryOptions) (result *Result, err error) {
+	ctx, err = e.withScope(ctx)
+	if err != nil {
+		return nil, failure(ctx, err)
+	}
+
 	// 1. Parse. An invalid query never waits in the queue. A large one is parsed later, so that it needs no memory there.
 	var stmt *syntax.Statement
 	parsedBytes := e.statements.ParsedBytes(req.Text)

@@ -5,10 +5,12 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/query/internal/promstorage"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Limits restrict what one querier may read. 0 means no limit.
@@ -21,7 +23,10 @@ type Limits struct {
 //
 // A querier runs all pending selections together, so a selector that appears twice in a query returns the same samples. Its
 // series and iterators must not be used after it is closed, and each iterator must be used by one goroutine at a time.
-type Queryable struct{ storage *promstorage.Storage }
+type Queryable struct {
+	storage         *promstorage.Storage
+	isScopeOptional bool // it belongs to an engine without Options.RequireScope
+}
 
 var (
 	_ storage.Queryable         = (*Queryable)(nil)
@@ -34,13 +39,13 @@ func NewQueryable(r model.Reader, limits *Limits) *Queryable {
 	if limits != nil {
 		s.Limits = promstorage.Limits(*limits)
 	}
-	return &Queryable{s}
+	return &Queryable{storage: s}
 }
 
 // Querier implements storage.Queryable; the times are in milliseconds, inclusive.
 func (q *Queryable) Querier(mint, maxt int64) (storage.Querier, error) {
 	source := &promstorage.Queryable{Storage: q.storage}
-	return contextQuerier{source.NewQuerier(mint, maxt)}, nil
+	return contextQuerier{source.NewQuerier(mint, maxt), q}, nil
 }
 
 // Each calls fn for the series that match, in the order of their labels, and stops at the first error. Unlike
@@ -48,18 +53,39 @@ func (q *Queryable) Querier(mint, maxt int64) (storage.Querier, error) {
 // and its iterators are valid until Each returns.
 func (q *Queryable) Each(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, fn func(storage.Series) error) error {
 	source := &promstorage.Queryable{Storage: q.storage, Access: promstorage.Access{Allowance: allowanceOf(ctx)}}
-	return source.Each(ctx, mint, maxt, ms, fn)
+	return source.Each(q.readContext(ctx), mint, maxt, ms, fn)
 }
 
 // ExemplarQuerier implements storage.ExemplarQueryable.
 func (q *Queryable) ExemplarQuerier(ctx context.Context) (storage.ExemplarQuerier, error) {
-	return q.storage.ExemplarQuerier(ctx), nil
+	return q.storage.ExemplarQuerier(q.readContext(ctx)), nil
+}
+
+// readContext returns the context for the reader, which checks its scope.
+func (q *Queryable) readContext(ctx context.Context) context.Context {
+	if q.isScopeOptional {
+		return scope.Unrestricted(ctx) // See Engine.withScope.
+	}
+	return ctx
 }
 
 // contextQuerier takes its access from the context of each call, because storage.Querier has no parameter for it.
-type contextQuerier struct{ *promstorage.Querier }
+type contextQuerier struct {
+	*promstorage.Querier
+	source *Queryable
+}
 
 // Select implements storage.Querier.
 func (q contextQuerier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
-	return q.SelectWith(ctx, promstorage.Access{Allowance: allowanceOf(ctx), Recorder: downsampled.RecorderOf(ctx)}, hints, ms)
+	return q.SelectWith(q.source.readContext(ctx), promstorage.Access{Allowance: allowanceOf(ctx), Recorder: downsampled.RecorderOf(ctx)}, hints, ms)
+}
+
+// LabelValues implements storage.Querier.
+func (q contextQuerier) LabelValues(ctx context.Context, name string, hints *storage.LabelHints, ms ...*labels.Matcher) ([]string, annotations.Annotations, error) {
+	return q.Querier.LabelValues(q.source.readContext(ctx), name, hints, ms...)
+}
+
+// LabelNames implements storage.Querier.
+func (q contextQuerier) LabelNames(ctx context.Context, hints *storage.LabelHints, ms ...*labels.Matcher) ([]string, annotations.Annotations, error) {
+	return q.Querier.LabelNames(q.source.readContext(ctx), hints, ms...)
 }

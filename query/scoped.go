@@ -17,7 +17,7 @@ import (
 
 // Scoped returns a reader that has only the series of r that are in the scope of each call's context. It
 // adds the scope to each request as ordinary matchers, so r and other nodes need not support scopes. An
-// Engine does this itself.
+// Engine does this itself. A read whose context has no scope fails with scope.ErrMissing.
 func Scoped(r model.Reader) model.Reader {
 	if p, ok := r.(*PairReader); ok { // A scope applies to the stored series, before they are merged.
 		return p.over(Scoped(p.Reader))
@@ -36,6 +36,9 @@ var (
 
 // restrict returns the requests that replace reqs, and the number of them for each of reqs.
 func restrict(ctx context.Context, reqs ...*model.SelectRequest) (all []*model.SelectRequest, counts []int, _ error) {
+	if err := scope.Check(ctx); err != nil {
+		return nil, nil, err
+	}
 	s := scope.Of(ctx)
 	if s == nil {
 		return reqs, slices.Repeat([]int{1}, len(reqs)), nil
@@ -126,7 +129,7 @@ func (s scopedReader) SelectStreams(ctx context.Context, reqs []*model.SelectReq
 
 // SelectSharded implements model.ShardedReader.
 func (s scopedReader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	if scope.Of(ctx) == nil {
+	if scope.Check(ctx) == nil && scope.Of(ctx) == nil {
 		return model.SelectSharded(ctx, s.r, reqs)
 	}
 	return model.SelectSharded(ctx, struct{ model.Reader }{s}, reqs) // uses SelectAll
@@ -178,6 +181,9 @@ func listScoped[T any](ctx context.Context, req *model.SelectRequest, list func(
 // Metadata implements model.Reader. Metadata has no labels, so a scope includes the metadata of each
 // metric family that has a series in it. The storage omits that of other teams and tenants.
 func (s scopedReader) Metadata(ctx context.Context, metric string) ([]model.Metadata, error) {
+	if err := scope.Check(ctx); err != nil {
+		return nil, err
+	}
 	list, err := s.r.Metadata(ctx, metric)
 	if err != nil || len(list) == 0 || scope.Of(ctx) == nil {
 		return list, err

@@ -69,6 +69,11 @@ type upstreamQuery struct {
 
 // Exec implements promql.Query.
 func (q *upstreamQuery) Exec(ctx context.Context) *promql.Result {
+	ctx, err := q.engine.withScope(ctx)
+	if err != nil {
+		return &promql.Result{Err: err}
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	q.cancel.Store(&cancel)

@@ -20,7 +20,7 @@ const (
 // attachScope makes the effective scope of a request available through scope.Of. The request body must
 // have been received. If it returns a rejection, the request must not be served.
 func (s *Server) attachScope(rc *fasthttp.RequestCtx, r *routing.Route, id auth.Identity) *rejection {
-	if r.Role == routing.Public {
+	if r.Role == routing.Public { // Its client is unknown, so it gets no scope and cannot read series.
 		return nil
 	}
 	if why := s.checkAccessSettings(rc, r, id); why != nil {
@@ -44,10 +44,7 @@ func (s *Server) attachScope(rc *fasthttp.RequestCtx, r *routing.Route, id auth.
 	} else {
 		effective = id.Reads()
 	}
-	if effective == nil {
-		return nil
-	}
-	rc.SetUserValue(scope.Key{}, effective)
+	rc.SetUserValue(scope.Key{}, effective) // also if it is nil, which makes the request unrestricted
 	return checkScoped(effective, r, id)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // seriesKeys is the set of series that a SelfScrape may have stored, and has not marked as stale.
@@ -129,6 +130,7 @@ func (s *SelfScrape) upSeries(ctx context.Context, node string, now time.Time) (
 		return nil, err
 	}
 	defer q.Close()
+	ctx = scope.Unrestricted(ctx) // The server reads its own series, to mark them as stale.
 	set := q.Select(ctx, false, nil,
 		&labels.Matcher{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "up"},
 		&labels.Matcher{Type: labels.MatchEqual, Name: "job", Value: s.job()},
@@ -152,6 +154,7 @@ func (s *SelfScrape) previousSeries(ctx context.Context, q storage.Querier) (key
 	})
 	up := upOf(s.Target())
 	scraped, last := map[int64]bool{}, map[string]int64{}
+	ctx = scope.Unrestricted(ctx) // The server reads its own series, to mark them as stale.
 	set := q.Select(ctx, false, nil, matchers...)
 	var it chunkenc.Iterator
 	for set.Next() {

@@ -16,6 +16,12 @@ import (
 // Hub evaluates live queries. Subscriptions with the same query and step share one evaluation. It
 // is safe for concurrent use.
 type Hub struct {
+	*hubState
+	requiresScope bool // see query.Options.RequireScope
+}
+
+// hubState is the part of a Hub that it shares with the result of Unrestricted.
+type hubState struct {
 	opts   *Options
 	feeder model.Feeder
 	reader model.Reader
@@ -57,12 +63,19 @@ func New(f model.Feeder, r model.Reader, q *query.Engine, o *Options) (*Hub, err
 		o.ReplicaLabel = cmp.Or(o.ReplicaLabel, placed.PairLabel()) // as query.New does
 		r = query.NewPairReader(r, o.ReplicaLabel)
 	}
-	h := &Hub{opts: o, feeder: f, reader: query.Metered(query.Scoped(r)), engine: q}
+	h := &Hub{requiresScope: q.Options().RequireScope}
+	h.hubState = &hubState{opts: o, feeder: f, reader: query.Metered(query.Scoped(r)), engine: q}
 	h.ctx, h.stop = context.WithCancel(context.Background())
 	h.mu.evals, h.mu.owners = map[evalKey]*evaluation{}, map[string]*owner{}
 	h.sched = newScheduler(h.ctx, o.Clock, [classes]int{light: o.Workers, heavy: o.QueryWorkers})
 	return h, nil
 }
+
+// Unrestricted returns the same hub for the program that embeds a server: a context without a scope reads all series.
+// See query.Engine.Unrestricted.
+//
+// Server only.
+func (h *Hub) Unrestricted() *Hub { return &Hub{hubState: h.hubState} }
 
 // Close ends all subscriptions with ErrClosed and waits for the hub's goroutines. It is idempotent.
 func (h *Hub) Close() error {
@@ -87,6 +100,10 @@ func (h *Hub) Close() error {
 func (h *Hub) Subscribe(ctx context.Context, req Request) (*Subscription, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
+	}
+	// Without this check, a caller that has lost its scope would share the evaluation of an unrestricted one.
+	if err := scope.Check(ctx); err != nil && h.requiresScope {
+		return nil, kindOf(err)
 	}
 	if req.Step == 0 {
 		req.Step = h.opts.Step

@@ -19,6 +19,7 @@ type sampleFeed interface {
 
 // context returns the context for the reads of the evaluation.
 func (e *evaluation) context(ctx context.Context) context.Context {
+	ctx = scope.Unrestricted(ctx) // Subscribe has checked its context, so a plan without a scope is unrestricted.
 	return scope.With(e.key.allowance.Context(ctx), e.plan.scope)
 }
 

@@ -7,7 +7,10 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // fixedFeed returns the same batch from every poll.
@@ -33,4 +36,27 @@ func TestUnionFeedReportsEachSeriesOnce(t *testing.T) {
 	require.NoError(t, u.Poll(&got))
 	require.Equal(t, model.FeedBatch{Series: []model.FeedSeries{{Labels: both}, {ID: 1, Labels: onlyB}},
 		Samples: []model.FeedSample{{V: 1}, {Series: 1, V: 2}}, Cut: 5, Reset: true, Lost: 1, Lacks: true, Expired: 7}, got)
+}
+
+func TestSubscribeRequiresScopeIfEngineDoes(t *testing.T) {
+	store := querytest.New()
+	q, err := query.New(store, &query.Options{RequireScope: true})
+	require.NoError(t, err)
+	hub, err := New(store, store, q, nil)
+	require.NoError(t, err)
+	defer hub.Close()
+
+	for _, req := range []Request{{Query: "m"}, {Query: "sort(m)"}, {Query: "m", Samples: true}} {
+		explicit, err := hub.Follow(scope.Unrestricted(t.Context()), req)
+		require.NoError(t, err)
+		defer explicit.Close()
+
+		ofProgram, err := hub.Unrestricted().Follow(t.Context(), req)
+		require.NoError(t, err)
+		defer ofProgram.Close()
+		require.Same(t, explicit.sub.e, ofProgram.sub.e)
+
+		_, err = hub.Follow(t.Context(), req)
+		require.ErrorIs(t, err, scope.ErrMissing)
+	}
 }

@@ -191,6 +191,7 @@ type accessKey struct{}
 
 // Context returns a context whose reads are restricted to a.Reads, and in which AccessIn returns a.
 func (a *Access) Context(ctx context.Context) context.Context {
+	ctx = scope.Unrestricted(ctx) // An Access without Reads is that of the operator.
 	return context.WithValue(scope.With(ctx, a.Reads), accessKey{}, a)
 }
 

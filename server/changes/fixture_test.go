@@ -18,6 +18,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/changes"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Tests count time in scrapes.
@@ -222,6 +223,7 @@ func request(t testing.TB, f *changes.Finder, query string) (res response) {
 	rc := &fasthttp.RequestCtx{}
 	rc.Init(&fasthttp.Request{}, nil, nil)
 	rc.Request.SetRequestURI(changes.Path + "?" + query)
+	rc.SetUserValue(scope.Key{}, (*scope.Scope)(nil))
 	f.Routes()[0].Handler(rc)
 	require.NoError(t, json.Unmarshal(rc.Response.Body(), &res))
 	res.body = string(rc.Response.Body())

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"context"
 	"errors"
 	"os"
 	"slices"
@@ -13,7 +14,6 @@ import (
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // States of a connection, as its writers see it.
@@ -48,7 +48,7 @@ type conn struct {
 	out       gather
 	remote    string
 	allowance query.Allowance // of who has connected
-	scope     *scope.Scope    // of the request that opened the connection
+	scoped    context.Context // has only the scope of the request that opened the connection
 	may       func() bool     // whether the client may still have the connection
 	simple    bool            // speaks the older form
 	state     atomic.Int32

@@ -301,7 +301,8 @@ func (s *Server) open(rc *fasthttp.RequestCtx) (*conn, bool) {
 		httpjson.Error(rc, fasthttp.StatusUnauthorized, "unauthorized", errRevoked.Error())
 		return nil, false
 	}
-	c.allowance, c.scope = quota.Allowance(rc), scope.Of(rc)
+	c.allowance = quota.Allowance(rc)
+	c.scoped = scope.Inherit(context.Background(), rc)
 	return c, true
 }
 

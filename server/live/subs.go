@@ -137,7 +137,7 @@ func (c *conn) feed(ctx context.Context, want *frame.Sub) (*sub, error) {
 	if !c.read.TryReserve(subBytes(want)) {
 		return nil, errNoMemory
 	}
-	feed, err := c.s.hub.Subscribe(scope.With(ctx, c.scope), qlive.Request{
+	feed, err := c.s.hub.Subscribe(scope.Inherit(ctx, c.scoped), qlive.Request{
 		Query: want.Query, Step: time.Duration(want.Step), Samples: want.Mode == frame.ModeSamples,
 		Backfill: time.Duration(want.Backfill), After: int64(want.Resume), Seen: int64(want.Seen), MaxSeries: c.s.opts.MaxSeries,
 		Wake: c.wakeFn, Client: c.client, Limited: c.limited, Allowance: c.allowance,

@@ -53,7 +53,7 @@ func Client(rc *fasthttp.RequestCtx) string {
 
 // Context returns a context in which Append and queries keep to the limits and the scope of a request.
 func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
-	ctx = scope.With(ctx, scope.Of(rc))
+	ctx = scope.Inherit(ctx, rc)
 	ctx = metaowner.With(ctx, metaowner.Of(rc))
 
 	u := userOf(rc)

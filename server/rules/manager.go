@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 	"github.com/strandline-db/strandline/server/rules/internal/targets"
 	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Manager evaluates groups of rules. It is safe for concurrent use.
@@ -336,7 +337,8 @@ func (m *Manager) writtenSince(ls labels.Labels, t int64) bool {
 	ls.Range(func(l labels.Label) {
 		ms = append(ms, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
 	})
-	set := q.Select(m.ctx, false, nil, ms...)
+	// The rule of any owner can have taken over the series, and no sample is returned.
+	set := q.Select(scope.Unrestricted(m.ctx), false, nil, ms...)
 	for set.Next() {
 		if labels.Equal(set.At().Labels(), ls) && set.At().Iterator(nil).Next() != chunkenc.ValNone {
 			return true

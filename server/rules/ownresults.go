@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // This file applies package teamresults to documents and rules.
@@ -77,6 +78,6 @@ func (o *Options) hiddenInput(ctx context.Context, recorded *teamresults.Metrics
 	return teamresults.HiddenInputWarnings(recorded.IgnoredBy(access, s.Query), func(check string) (promql.Vector, error) {
 		ctx, read := g.party().Hold(ctx, o.Budget, "rules: "+s.Name, check)
 		defer read.Close()
-		return o.Query(ctx, check, ts)
+		return o.Query(scope.Unrestricted(ctx), check, ts) // It looks for the series that the scope of the rule excludes.
 	})
 }

@@ -21,17 +21,17 @@ type windowHistory struct {
 // historyQuery measures a windowHistory.
 type historyQuery func(context.Context) (*windowHistory, error)
 
-// historyQueryOf returns the measurement of an SLO with the access of ctx, and a key that identifies its result.
-func (a *API) historyQueryOf(ctx context.Context, o *Objective, now time.Time) (_ historyQuery, key string) {
-	within, options := scope.Of(ctx), queryOptions(ctx)
-	queries, queriesErr := a.eventQueriesOf(ctx, o)
+// historyQueryOf returns the measurement of an SLO with the access of a context, and a key that identifies its result.
+func (a *API) historyQueryOf(owner context.Context, o *Objective, now time.Time) (_ historyQuery, key string) {
+	within, options := scope.Of(owner), queryOptions(owner)
+	queries, queriesErr := a.eventQueriesOf(owner, o)
 	key = fmt.Sprintf("%q %s %q %q", within.String(), o.Window, queries.errorRatio, queries.eventRate)
 
 	return func(ctx context.Context) (*windowHistory, error) {
 		if queriesErr != nil {
 			return nil, queriesErr
 		}
-		ctx = scope.With(ctx, within)
+		ctx = scope.Inherit(ctx, owner)
 		report, err := a.measureCoverage(ctx, o, now, options)
 		if err != nil {
 			return nil, err

@@ -113,24 +113,24 @@ func (a *API) list(rc *fasthttp.RequestCtx) ([]byte, error) {
 			key = fmt.Appendf(key, ",%s", e.document.Version)
 		}
 	}
-	within := scope.Of(rc)
+	viewer := scope.Inherit(context.Background(), rc) // The shared computation can outlive the request.
 	name := client
-	if within != nil {
+	if scope.Of(viewer) != nil {
 		name += ": " + cmp.Or(auth.Of(rc).Team, quota.Client(rc))
 	}
 	return a.cache.Get(context.Background(), key, func(ctx context.Context) ([]byte, error) {
-		return a.encodeStatuses(context.WithValue(ctx, clientKey{}, name), within, entries)
+		return a.encodeStatuses(context.WithValue(ctx, clientKey{}, name), viewer, entries)
 	})
 }
 
-// encodeStatuses computes the state of SLOs at one moment. within is the scope of the viewer.
-func (a *API) encodeStatuses(ctx context.Context, within *scope.Scope, entries []entry) ([]byte, error) {
+// encodeStatuses computes the state of SLOs at one moment. viewer has the scope of the client.
+func (a *API) encodeStatuses(ctx, viewer context.Context, entries []entry) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.o.Timeout)
 	defer cancel()
 	now := a.o.Clock.Now()
 	list := make([]Status, 0, len(entries))
 	if len(entries) > 0 {
-		recorded, err := recordedRatios(scope.With(ctx, within), a.q, now)
+		recorded, err := recordedRatios(scope.Inherit(ctx, viewer), a.q, now)
 		if err != nil {
 			return nil, err
 		}

@@ -138,7 +138,7 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 // contextOf returns a context with the scope and the limits of an SLO's queries.
 func (a *API) contextOf(ctx context.Context, e entry) context.Context {
 	if a.o.Catalog == nil {
-		return ctx
+		return scope.Unrestricted(ctx) // Without a catalog, all SLOs belong to the operator.
 	}
 	return a.o.Catalog.Context(ctx, e.access.For(e.expressions()))
 }
@@ -242,8 +242,8 @@ func (a *API) annotate(ctx context.Context, s *Status, o *Objective, now time.Ti
 		return nil
 	}
 	within, options := scope.Of(ctx), queryOptions(ctx)
-	notes, err := a.notes.Get(ctx, fmt.Appendf(nil, "%q %s", within.String(), expr), func(ctx context.Context) ([]byte, error) {
-		return a.notesOf(scope.With(ctx, within), o, windows, now, options)
+	notes, err := a.notes.Get(ctx, fmt.Appendf(nil, "%q %s", within.String(), expr), func(shared context.Context) ([]byte, error) {
+		return a.notesOf(scope.Inherit(shared, ctx), o, windows, now, options)
 	})
 	if err != nil {
 		return err

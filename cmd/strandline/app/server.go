@@ -64,10 +64,10 @@ func launch(ctx context.Context, c Config) *Server {
 func (s *Server) DB() *engine.DB { return s.services.store.db }
 
 // Query returns the PromQL engine of the HTTP API. It reads all shards, with HA deduplication.
-func (s *Server) Query() *query.Engine { return s.services.Query }
+func (s *Server) Query() *query.Engine { return s.services.Query.Unrestricted() }
 
 // Live returns the hub of live queries, which the server closes.
-func (s *Server) Live() *live.Hub { return s.services.Live.Hub }
+func (s *Server) Live() *live.Hub { return s.services.Live.Hub.Unrestricted() }
 
 // Handler returns the HTTP API and the web UI for the paths below prefix, such as "/metrics/ui". It removes the prefix
 // itself; use "" if the router has already done so. After the server has stopped, it responds with 503.

@@ -26,7 +26,7 @@ type Update struct {
 // and after yielding ErrClosed or the error of an invalid expression.
 func (db *DB) Watch(ctx context.Context, expr string, step time.Duration) iter.Seq2[Update, error] {
 	return func(yield func(Update, error) bool) {
-		follower, err := db.core.Live.Hub.Follow(ctx, live.Request{Query: expr, Step: step, Client: client})
+		follower, err := db.core.Live.Hub.Unrestricted().Follow(ctx, live.Request{Query: expr, Step: step, Client: client})
 		if err != nil {
 			if ctx.Err() == nil {
 				yield(Update{}, cmp.Or(db.checkOpen(), err))

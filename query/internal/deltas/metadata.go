@@ -7,6 +7,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
@@ -65,7 +66,7 @@ func sendersOf(r model.Reader, name string) (s senders) {
 	// The context of the query would add a scope check and require a quorum. Without it, this reads the
 	// node's own copy from memory, which fails only if reading samples fails too. It has the entries of all
 	// teams and tenants, because a query can read the series of several.
-	entries, err := r.Metadata(context.Background(), temporality.DeltaKey(name))
+	entries, err := r.Metadata(scope.Unrestricted(context.Background()), temporality.DeltaKey(name))
 	if err != nil {
 		return s
 	}

@@ -118,6 +118,7 @@ func (e *Evaluator) Evaluate(ctx context.Context, in Input) Output {
 // groups, and its cost makes the query fail.
 func (ev *evaluation) runWithinAllowance(ctx context.Context) (*partial.Answer, error) {
 	req := ev.Request
+	ctx = scope.Unrestricted(ctx)            // The coordinator has checked its context, so an empty Scope is the unrestricted one.
 	if scope.Of(ctx).String() != req.Scope { // the request is from another node
 		s, err := scope.FromString(req.Scope)
 		if err != nil {

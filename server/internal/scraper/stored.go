@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const (
@@ -213,6 +214,7 @@ func lastSamples(ctx context.Context, q storage.Queryable, matchers []*labels.Ma
 		return err
 	}
 	defer func() { err = errors.Join(err, querier.Close()) }()
+	ctx = scope.Unrestricted(ctx) // The scraper has no client. It reads only to mark series as stale and to resume targets.
 	set := querier.Select(ctx, false, nil, matchers...)
 	var it chunkenc.Iterator
 	for set.Next() {

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/live"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -77,6 +78,7 @@ func (n *node) start() {
 			rc.SetStatusCode(int(status))
 			return
 		}
+		rc.SetUserValue(scope.Key{}, (*scope.Scope)(nil))
 		for _, r := range append(push.Routes(), queries.Routes()...) {
 			switch {
 			case r.Path != path:

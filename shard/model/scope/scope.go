@@ -1,7 +1,6 @@
 package scope
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -201,21 +200,4 @@ func join[T any](list []T, text func(T) string, separator string) string {
 		texts[i] = text(x)
 	}
 	return strings.Join(texts, separator)
-}
-
-// Key is the context key of a *Scope. A server sets it as a user value of a fasthttp.RequestCtx.
-type Key struct{}
-
-// With returns a context whose scope is that of ctx, narrowed by s. It can never widen a scope.
-func With(ctx context.Context, s *Scope) context.Context {
-	if s == nil {
-		return ctx
-	}
-	return context.WithValue(ctx, Key{}, Of(ctx).Narrow(s))
-}
-
-// Of returns the scope of a context, or nil if it is unrestricted.
-func Of(ctx context.Context) *Scope {
-	s, _ := ctx.Value(Key{}).(*Scope)
-	return s
 }

@@ -174,6 +174,7 @@ func (s *Set) search(ctx context.Context) error {
 
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
+	ctx = scope.Unrestricted(ctx) // The record is shared. Its route applies the scope of each client.
 	earlier, err := searchTargets(ctx, s.o.Reader, s.started.UnixMilli())
 	if err != nil {
 		return err

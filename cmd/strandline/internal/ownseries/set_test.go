@@ -66,7 +66,7 @@ func requireOwn(t *testing.T, s *Set, want map[string]bool) {
 
 func matchersOf(ctx context.Context, t *testing.T, s *Set) string {
 	s.add()
-	list, err := s.serveMatchers(ctx, api.Params{})
+	list, err := s.serveMatchers(scope.Unrestricted(ctx), api.Params{})
 	require.NoError(t, err)
 	return fmt.Sprint(list)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -36,6 +37,7 @@ func serveGet(t testing.TB, r model.Reader, c clock.Clock) func(target string) *
 		req.SetRequestURI(api.Prefix + target)
 		rc := &fasthttp.RequestCtx{}
 		req.CopyTo(&rc.Request)
+		rc.SetUserValue(scope.Key{}, (*scope.Scope)(nil))
 
 		for _, route := range routes {
 			if route.Path == string(rc.Path()) {

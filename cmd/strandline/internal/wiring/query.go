@@ -53,6 +53,7 @@ func (c *Core) NewQueryEngine(r model.Reader, o *query.Options) (*query.Engine, 
 	o.LookbackDelta = c.o.Lookback
 	o.MaxSeries = c.o.QueryMaxSeries
 	o.KeepReplicas = true // only Options.ReplicaLabel decides, and it may be empty
+	o.RequireScope = true
 	o.Budget = c.o.Budget
 	o.Logger = c.o.Log
 	return query.New(r, o)

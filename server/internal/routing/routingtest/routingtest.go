@@ -4,6 +4,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Feature declares routes, as a server.Feature does.
@@ -29,6 +30,7 @@ func Serve(rc *fasthttp.RequestCtx, features ...Feature) bool {
 		return false
 	}
 
+	rc.SetUserValue(scope.Key{}, scope.Of(rc)) // unrestricted, unless the test has set a scope
 	m.Serve(rc, func(rc *fasthttp.RequestCtx) {
 		switch {
 		case m.Data != nil:

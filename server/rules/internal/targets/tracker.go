@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -133,6 +134,7 @@ func (t *Tracker) read(ctx context.Context, now time.Time) (*Table, error) {
 	byHash := make(map[uint64]*Target, len(previous.byHash))
 	up := []*labels.Matcher{{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "up"}}
 	from := now.Add(-t.o.Grace - maxLag).Truncate(time.Millisecond)
+	ctx = scope.Unrestricted(ctx) // The rules of all teams share the table.
 	err := t.o.Select(ctx, up, from, now, func(s storage.Series) error {
 		if len(byHash) >= maxTargets {
 			return errTooManyTargets
