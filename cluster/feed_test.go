@@ -300,7 +300,7 @@ func TestLiveAfterRestart(t *testing.T) {
 		if sel, err := model.Select(t.Context(), n.FeedReader(), req); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("while it hears of nobody: got %v, %v", sel, err)
 		}
-		if streams, err := model.SelectStreams(t.Context(), n.FeedReader(), []*model.SelectRequest{req}, ""); !errors.Is(err, model.ErrUnavailable) {
+		if streams, err := n.FeedReader().SelectStreams(t.Context(), []*model.SelectRequest{req}, model.StreamOptions{}); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("SelectStreams on an isolated node: got %v, %v", streams, err)
 		}
 		c.net.isolate(c.peers["n1"], false)

@@ -47,7 +47,7 @@ func TestPeerBudget(t *testing.T) {
 			}
 			reqs := []*model.SelectRequest{everything()}
 			reqs[0].Limit, reqs[0].Matchers = limit, []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", metric)}
-			streams, err := model.SelectStreams(ctx, n.Reader(), reqs, "")
+			streams, err := n.Reader().SelectStreams(ctx, reqs, model.StreamOptions{})
 			if err != nil {
 				return nil, err
 			}
@@ -138,15 +138,18 @@ func TestRuleReserveOnPeers(t *testing.T) {
 		r := n.Reader()
 		for name, read := range map[string]func(context.Context) error{
 			"select": func(ctx context.Context) error {
-				sels, err := r.SelectAll(ctx, []*model.SelectRequest{everything()})
+				sels, err := model.SelectAll(ctx, r, []*model.SelectRequest{everything()})
 				if err == nil {
 					defer model.CloseAll(sels)
 					err = sels[0].Series[9].Read(&model.Columns{})
 				}
 				return err
 			},
-			"labels":   func(ctx context.Context) error { _, err := r.LabelNames(ctx, everything()); return err },
-			"fragment": func(ctx context.Context) error { _, err := r.(model.Scatterer).Scatter(ctx, []byte("x")); return err },
+			"labels": func(ctx context.Context) error { _, err := r.LabelNames(ctx, everything()); return err },
+			"fragment": func(ctx context.Context) error {
+				_, err := r.Placement().Scatterer.Scatter(ctx, []byte("x"))
+				return err
+			},
 		} {
 			for ctx, want := range map[context.Context]error{t.Context(): model.ErrOverloaded, rpc.WithRule(t.Context()): nil} {
 				ctx, _, err := n.Sync(ctx, Wanted{Level: Linearizable})
@@ -188,7 +191,7 @@ func TestProgressingSelectionIsNotStalled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sels, err := n.Reader().SelectAll(ctx, []*model.SelectRequest{everything()})
+		sels, err := model.SelectAll(ctx, n.Reader(), []*model.SelectRequest{everything()})
 		if err != nil || len(sels[0].Series) != series {
 			t.Fatal(sels, err)
 		}

@@ -24,7 +24,7 @@ import (
 
 // changesSince returns the changes of all time that a read with ctx sees.
 func changesSince(ctx context.Context, n *Node, since model.Revision) *model.Changes {
-	return model.ChangesOf(ctx, n.Reader(), &model.ChangesRequest{Since: since, Within: model.TimeRange{MinT: -1e9, MaxT: 1e9}})
+	return n.Reader().Changes(ctx, &model.ChangesRequest{Since: since, Within: model.TimeRange{MinT: -1e9, MaxT: 1e9}})
 }
 
 func TestChanges(t *testing.T) {
@@ -92,7 +92,7 @@ func TestChangesAfterFailover(t *testing.T) {
 				m.node.Work(func(context.Context, model.Reader, []byte) ([]byte, error) { return nil, nil })
 			}
 		}
-		if _, err := n.Reader().(model.Scatterer).Scatter(ctx, nil); err != nil {
+		if _, err := n.Reader().Placement().Scatterer.Scatter(ctx, nil); err != nil {
 			t.Fatal(err)
 		}
 		if got := changesSince(ctx, n, nil); got != nil {

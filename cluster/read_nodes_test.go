@@ -79,7 +79,7 @@ func TestElsewhere(t *testing.T) {
 			r := c.nodes[name].node.Reader()
 			late := *of
 			late.MinT = max(of.MinT, 3000)
-			sels, err := r.SelectAll(ctx, []*model.SelectRequest{of, &late})
+			sels, err := model.SelectAll(ctx, r, []*model.SelectRequest{of, &late})
 			if err != nil {
 				return "", err
 			}
@@ -91,20 +91,15 @@ func TestElsewhere(t *testing.T) {
 				}
 				out += fmt.Sprintln(s.Labels(), len(cols.T), cols.T, cols.V)
 			}
-			sharded, err := model.SelectSharded(ctx, r, []*model.SelectRequest{of})
+			samples := map[string]int{}
+			err = r.Scan(ctx, of, func(s model.Series) error {
+				var cols model.Columns
+				err := s.Read(&cols)
+				samples[string(model.AppendKey(nil, s.Labels()))] = len(cols.T)
+				return err
+			})
 			if err != nil {
 				return "", err
-			}
-			defer sharded[0].Close()
-			samples := map[string]int{}
-			for _, part := range sharded[0].Shards {
-				for _, s := range part.Series {
-					var cols model.Columns
-					if err := s.Read(&cols); err != nil {
-						return "", err
-					}
-					samples[string(s.Key())] = len(cols.T)
-				}
 			}
 			out += fmt.Sprintln(samples)
 			names, err := r.LabelNames(ctx, of)

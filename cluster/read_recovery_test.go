@@ -54,7 +54,7 @@ func TestRecoveringReplicaRejectsReads(t *testing.T) {
 		if w := reads.Warnings(ctx); err != nil || age != reads.UnknownAge || len(w) != 1 || !strings.Contains(w[0], "has not caught up") {
 			t.Errorf("partial read: age %v, warnings %q, error %v", age, w, err)
 		}
-		if model.ChangesOf(ctx, n.Reader(), &model.ChangesRequest{}) != nil {
+		if n.Reader().Changes(ctx, &model.ChangesRequest{}) != nil {
 			t.Error("the result of a partial read can be cached")
 		}
 

@@ -29,13 +29,9 @@ type repeatFleet struct {
 }
 
 // withoutPushDown is a reader that does not scatter aggregations.
-type withoutPushDown struct{ clusterReader }
+type withoutPushDown struct{ model.Reader }
 
-type clusterReader interface {
-	model.ShardedReader
-	model.StreamReader
-	model.ChangesReader
-}
+func (withoutPushDown) Placement() model.Placement { return model.Placement{} }
 
 func newRepeatFleet(f *fleet, rng *rand.Rand) *repeatFleet {
 	newEngine := func(r model.Reader) *query.Engine {
@@ -53,7 +49,7 @@ func newRepeatFleet(f *fleet, rng *rand.Rand) *repeatFleet {
 			c.pushDown = e
 		}
 	}
-	c.exact = newEngine(withoutPushDown{c.reader.Reader().(clusterReader)})
+	c.exact = newEngine(withoutPushDown{c.reader.Reader()})
 	return c
 }
 

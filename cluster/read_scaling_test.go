@@ -86,7 +86,7 @@ func TestReadsFitOnMoreNodes(t *testing.T) {
 		}
 		for _, nodes := range []int{4, 6} {
 			c.growTo(nodes)
-			require.True(t, c.nodes["n1"].node.Reader().(model.Scatterer).Elsewhere())
+			require.True(t, c.nodes["n1"].node.Reader().Placement().Scatterer.Elsewhere())
 			for expr, result := range want {
 				got, sent := c.instant("n1", expr)
 				require.Equal(t, result, got, "%s on %d nodes", expr, nodes)
@@ -114,7 +114,7 @@ func TestRemotePieces(t *testing.T) {
 		ctx, _, err := n.Sync(t.Context(), Wanted{Level: Linearizable})
 		require.NoError(t, err)
 		req := &model.SelectRequest{MaxT: 5000, Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "x")}}
-		streams, err := model.SelectStreams(ctx, n.Reader(), []*model.SelectRequest{req}, "id")
+		streams, err := n.Reader().SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{Together: "id"})
 		require.NoError(t, err)
 		defer model.CloseStreams(streams)
 		require.Greater(t, streams[0].Pieces, 4)

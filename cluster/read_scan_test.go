@@ -33,7 +33,7 @@ func TestScan(t *testing.T) {
 			n := c.nodes[name].node
 			ctx, _, err := n.Sync(t.Context(), Wanted{Level: Linearizable})
 			require.NoError(t, err)
-			return model.Scan(ctx, n.Reader(), everything(), fn)
+			return n.Reader().Scan(ctx, everything(), fn)
 		}
 		check := func(name string) {
 			seen := map[string]bool{}

@@ -30,7 +30,7 @@ func TestFragmentPages(t *testing.T) {
 			}
 			ctx, _, err := n.Sync(t.Context(), Wanted{Level: Linearizable})
 			require.NoError(t, err)
-			results, err := n.Reader().(model.Scatterer).Scatter(ctx, []byte("x"))
+			results, err := n.Reader().Placement().Scatterer.Scatter(ctx, []byte("x"))
 			require.NoError(t, err)
 			require.NotEmpty(t, results)
 			for _, got := range results {

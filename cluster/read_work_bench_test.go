@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -40,7 +41,7 @@ func BenchmarkElsewhere(b *testing.B) {
 	c.working()
 	reader := c.nodes["n4"].node.Reader()
 	for _, expr := range []string{"sum by (region) (rate(requests_total[5m]))", "sum by (instance) (rate(requests_total[5m]))", "count(requests_total)"} {
-		for name, r := range map[string]model.Reader{"samples": struct{ model.Reader }{reader}, "parts": reader} {
+		for name, r := range map[string]model.Reader{"samples": querytest.Undivided(reader), "parts": reader} {
 			for kind, step := range map[string]time.Duration{"range": time.Minute, "instant": 2 * time.Hour} {
 				b.Run(fmt.Sprintf("%s/%s/%s", expr, kind, name), func(b *testing.B) { c.measure(b, r, expr, step) })
 			}

@@ -17,16 +17,17 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // noSelect is a reader that can only be asked to work.
 type noSelect struct {
-	model.Scatterer
+	model.Reader
 	selects atomic.Int64
 }
 
-func (r *noSelect) SelectAll(context.Context, []*model.SelectRequest) ([]*model.Selection, error) {
+func (r *noSelect) SelectStreams(context.Context, []*model.SelectRequest, model.StreamOptions) ([]*model.Stream, error) {
 	r.selects.Add(1)
 	return nil, errors.New("samples are read")
 }
@@ -65,7 +66,7 @@ func TestWorkElsewhere(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newQuartet(t, Options{CommitTimeout: 20 * time.Second}, 60)
 		engines := c.working()
-		blind := &noSelect{Scatterer: c.nodes["n4"].node.Reader().(model.Scatterer)}
+		blind := &noSelect{Reader: c.nodes["n4"].node.Reader()}
 		q, err := query.New(blind, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -110,13 +111,13 @@ func TestWorkPair(t *testing.T) {
 		})
 		c.join("n4", "n1")
 		c.working()
-		far := c.nodes["n4"].node.Reader().(model.Scatterer)
-		blind := &noSelect{Scatterer: far}
+		far := c.nodes["n4"].node.Reader()
+		blind := &noSelect{Reader: far}
 		parts, err := query.New(query.NewPairReader(blind, "__replica__"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		plain, err := query.New(query.NewPairReader(struct{ model.Reader }{far}, "__replica__"), nil)
+		plain, err := query.New(query.NewPairReader(querytest.Undivided(far), "__replica__"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -177,7 +178,7 @@ func TestWorkSeesWrites(t *testing.T) {
 		c := newTrio(t, Options{})
 		c.join("n4", "n1")
 		c.working()
-		q, err := query.New(&noSelect{Scatterer: c.nodes["n4"].node.Reader().(model.Scatterer)}, nil)
+		q, err := query.New(&noSelect{Reader: c.nodes["n4"].node.Reader()}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +210,7 @@ func workless(t *testing.T) (c *trio, n *Node, r model.Scatterer, stale func(con
 		_, _, err := n.Sync(t.Context(), Wanted{Level: Linearizable})
 		return err
 	})
-	return c, n, n.Reader().(model.Scatterer), func(ctx context.Context) context.Context {
+	return c, n, n.Reader().Placement().Scatterer, func(ctx context.Context) context.Context {
 		ctx, _, err := n.Sync(ctx, Wanted{Level: Stale})
 		if err != nil {
 			t.Fatal(err)

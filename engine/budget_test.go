@@ -159,7 +159,7 @@ func TestSelectLimit(t *testing.T) {
 			t.Fatalf("without a limit: %v", err)
 		}
 		req.Limit = limit
-		streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+		streams, err := f.Reader().SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -187,7 +187,7 @@ func TestSelectLimitKeepsPairs(t *testing.T) {
 	f.append(b)
 	req := requestFor("m")
 	req.Limit = limit
-	streams, err := model.SelectStreams(t.Context(), f.Reader(), []*model.SelectRequest{req}, "ha")
+	streams, err := f.Reader().SelectStreams(t.Context(), []*model.SelectRequest{req}, model.StreamOptions{Together: "ha"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func TestSelectionIsDividedByBytes(t *testing.T) {
 		f.flush()
 		ctx, _ := holdRead(t, 4<<20)
 		req, got := requestFor("m"), 0
-		streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+		streams, err := f.Reader().SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 		if err == nil {
 			err = streams[0].Each(ctx, req, func(list []model.Series) { got += len(list) })
 		}
@@ -256,7 +256,7 @@ func TestStreamSurvivesAFlush(t *testing.T) {
 	f.append(pods("m", 0, series, start))
 	ctx, _ := holdRead(t, 4<<20)
 	req, got := requestFor("m"), 0
-	streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+	streams, err := f.Reader().SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 	require.NoError(t, err)
 	defer model.CloseStreams(streams)
 	require.NoError(t, f.flushShard(t.Context(), 0))
@@ -283,7 +283,7 @@ func TestStreamOfManyActiveSeries(t *testing.T) {
 	for _, written := range []int{1000, series} {
 		ctx, _ := holdRead(t, 4<<20)
 		req, got := requestFor("m"), 0
-		streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+		streams, err := f.Reader().SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -332,7 +332,7 @@ func TestReadsWithoutABudgetAreCharged(t *testing.T) {
 	require.ErrorIs(t, err, model.ErrLimit, "label values of a shard")
 
 	b.SetCapacity(2<<20, 2<<20)
-	streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+	streams, err := f.Reader().SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 	require.NoError(t, err, "a stream is divided to fit")
 	got := 0
 	require.NoError(t, streams[0].Each(ctx, req, func(list []model.Series) { got += len(list) }))

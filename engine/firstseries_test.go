@@ -29,7 +29,7 @@ func TestLimitedStreamHasOnlyTheFirstSeries(t *testing.T) {
 		defer all.Close()
 
 		req.Limit = limit
-		streams, err := model.SelectStreams(t.Context(), f.Reader(), []*model.SelectRequest{req}, "replica")
+		streams, err := f.Reader().SelectStreams(t.Context(), []*model.SelectRequest{req}, model.StreamOptions{Together: "replica"})
 		require.NoError(t, err)
 		defer model.CloseStreams(streams)
 		got, err := streams[0].Piece(t.Context(), 0)

@@ -64,7 +64,7 @@ func TestRepeatedSelections(t *testing.T) {
 	keys := func(req model.SelectRequest, repeated bool) (all []string) {
 		t.Helper()
 		req.Repeated = repeated
-		streams, err := model.SelectStreams(t.Context(), f.Reader(), []*model.SelectRequest{&req}, "")
+		streams, err := f.Reader().SelectStreams(t.Context(), []*model.SelectRequest{&req}, model.StreamOptions{})
 		require.NoError(t, err)
 		defer model.CloseStreams(streams)
 		require.NoError(t, streams[0].Each(t.Context(), &req, func(list []model.Series) {

@@ -13,12 +13,8 @@ import (
 )
 
 var (
-	_ model.ShardedReader = (*DB)(nil)
-	_ model.ShardedReader = (*part)(nil)
-	_ model.ChangesReader = (*DB)(nil)
-	_ model.ChangesReader = (*part)(nil)
-	_ model.Placed        = (*DB)(nil)
-	_ model.Placed        = (*part)(nil)
+	_ model.Reader = (*DB)(nil)
+	_ model.Reader = (*part)(nil)
 )
 
 // part reads some of the shards.
@@ -30,8 +26,8 @@ type part struct {
 	regexpBytes int64
 }
 
-// PairLabel implements model.Placed.
-func (p *part) PairLabel() string { return p.db.set.PairLabel }
+// Placement implements model.Reader.
+func (p *part) Placement() model.Placement { return p.db.Placement() }
 
 // fanOut calls fn in parallel with the index of each shard in the part, and returns the first error.
 func fanOut[T any](ctx context.Context, p *part, fn func(context.Context, int) (T, error)) ([]T, error) {
@@ -42,8 +38,8 @@ func fanOut[T any](ctx context.Context, p *part, fn func(context.Context, int) (
 	})
 }
 
-// SelectAll implements model.Reader.
-func (p *part) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+// selectWhole returns a stream of one piece for each request.
+func (p *part) selectWhole(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Stream, error) {
 	p, parts, err := p.fixNonEmpty(ctx, reqs)
 	if err != nil {
 		return nil, err
@@ -51,9 +47,10 @@ func (p *part) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*m
 	if err := p.fill(ctx, parts, reqs); err != nil {
 		return nil, err
 	}
-	out := make([]*model.Selection, len(reqs))
+
+	out := make([]*model.Stream, len(reqs))
 	for k := range reqs {
-		out[k] = p.ordered(parts, k, reqs[k])
+		out[k] = p.ordered(parts, k, reqs[k]).Stream()
 	}
 	return out, nil
 }
@@ -94,26 +91,7 @@ func inOrder(all []model.KeyedSeries, order []int32) []model.Series {
 	return out
 }
 
-// SelectSharded implements model.ShardedReader.
-func (p *part) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	parts, err := p.fix(reqs)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.fill(ctx, parts, reqs); err != nil {
-		return nil, err
-	}
-	out := make([]*model.ShardedSelection, len(reqs))
-	for k := range reqs {
-		out[k] = &model.ShardedSelection{Release: p.releaser(parts, k)}
-		for i, x := range parts {
-			out[k].Shards = append(out[k].Shards, model.ShardSeries{Shard: p.shards[i].ID(), Applied: x[k].Applied(), Series: x[k].Series})
-		}
-	}
-	return out, nil
-}
-
-// Changes implements model.ChangesReader. The shards are asked one after the other: what comes
+// Changes implements model.Reader. The shards are asked one after the other: what comes
 // meanwhile may be among the changes or not.
 func (p *part) Changes(_ context.Context, req *model.ChangesRequest) *model.Changes {
 	c := &model.Changes{Revision: make(model.Revision, len(p.shards))}

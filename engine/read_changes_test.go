@@ -27,7 +27,7 @@ func TestChanges(t *testing.T) {
 		}
 	}
 	ask := func(since model.Revision) *model.Changes {
-		return model.ChangesOf(t.Context(), f.DB, &model.ChangesRequest{Since: since, Within: model.TimeRange{MinT: math.MinInt64, MaxT: math.MaxInt64}})
+		return f.DB.Changes(t.Context(), &model.ChangesRequest{Since: since, Within: model.TimeRange{MinT: math.MinInt64, MaxT: math.MaxInt64}})
 	}
 	for s := range int64(20) {
 		write(s, now)

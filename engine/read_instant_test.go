@@ -58,7 +58,7 @@ func (f *fixture) oneInstant(series int) {
 	p := f.whole()
 	p.shards = slices.Clone(p.shards)
 	slices.Reverse(p.shards)
-	sels, err := p.SelectAll(f.t.Context(), []*model.SelectRequest{req, req})
+	sels, err := model.SelectAll(f.t.Context(), p, []*model.SelectRequest{req, req})
 	if err != nil {
 		f.t.Error(err)
 		return

@@ -93,15 +93,10 @@ func (db *DB) Select(ctx context.Context, req *model.SelectRequest) (*model.Sele
 	return model.Select(ctx, db, orAll(req))
 }
 
-// SelectAll implements model.Reader. It reads all shards at one instant, so it sees either all of a
+// SelectStreams implements model.Reader. It reads all shards at one instant, so it sees either all of a
 // batch or none of it. With Options.Replicate, this holds only per shard.
-func (db *DB) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	return readAll(ctx, db, func(p *part) ([]*model.Selection, error) { return p.SelectAll(ctx, reqs) })
-}
-
-// SelectSharded implements model.ShardedReader.
-func (db *DB) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	return readAll(ctx, db, func(p *part) ([]*model.ShardedSelection, error) { return p.SelectSharded(ctx, reqs) })
+func (db *DB) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
+	return readAll(ctx, db, func(p *part) ([]*model.Stream, error) { return p.SelectStreams(ctx, reqs, opts) })
 }
 
 // LabelNames implements model.Reader. A nil request selects all series at all times.
@@ -119,36 +114,13 @@ func (db *DB) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.
 	return readAll(ctx, db, func(p *part) ([]model.SeriesExemplars, error) { return p.Exemplars(ctx, req) })
 }
 
-// PairLabel implements model.Placed. It returns the Options.PairLabel that the data directory was created with.
-func (db *DB) PairLabel() string { return db.set.PairLabel }
+// Placement implements model.Reader. It has the Options.PairLabel that the data directory was created with.
+func (db *DB) Placement() model.Placement { return model.Placement{PairLabel: db.set.PairLabel} }
 
-// Changes implements model.ChangesReader.
+// Changes implements model.Reader.
 func (db *DB) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
 	return db.whole().Changes(ctx, req)
 }
 
-// Reader returns a reader that also implements model.StreamReader, so that an aggregation holds
-// only its groups in memory rather than all input series. DB itself does not implement that
-// interface, because streaming would bypass a type that embeds DB and overrides SelectAll.
-func (db *DB) Reader() model.Reader { return &streamingReader{db, db} }
-
-type streamingReader struct {
-	model.ShardedReader
-	db *DB
-}
-
-var (
-	_ model.StreamReader  = (*streamingReader)(nil)
-	_ model.ChangesReader = (*streamingReader)(nil)
-	_ model.Placed        = (*streamingReader)(nil)
-)
-
-func (r *streamingReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
-	return readAll(ctx, r.db, func(p *part) ([]*model.Stream, error) { return p.SelectStreams(ctx, reqs, together) })
-}
-
-func (r *streamingReader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
-	return r.db.Changes(ctx, req)
-}
-
-func (r *streamingReader) PairLabel() string { return r.db.set.PairLabel }
+// Reader returns db as a model.Reader.
+func (db *DB) Reader() model.Reader { return db }

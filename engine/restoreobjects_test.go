@@ -216,26 +216,20 @@ func compareDir(fsys vfs.FS, dir string, want contents) error {
 // contentsOf fails if a series is in the wrong shard.
 func contentsOf(db *DB) (contents, error) {
 	got := contents{map[string]map[int64]uint64{}, map[string]string{}}
-	sels, err := db.SelectSharded(context.Background(), []*model.SelectRequest{{MinT: math.MinInt64, MaxT: math.MaxInt64}})
+	err := eachPlacedSeries(context.Background(), db, func(s model.Series) error {
+		var c model.Columns
+		if err := s.Read(&c); err != nil {
+			return err
+		}
+		samples := map[int64]uint64{}
+		for i, t := range c.T {
+			samples[t] = math.Float64bits(c.V[i])
+		}
+		got.samples[s.Labels().String()] = samples
+		return nil
+	})
 	if err != nil {
 		return got, err
-	}
-	defer sels[0].Close()
-	for _, part := range sels[0].Shards {
-		for _, s := range part.Series {
-			if db.set.Place(db.set.Layout(), s.Key(), model.HashKey(s.Key())) != part.Shard {
-				return got, fmt.Errorf("%s is in shard %d", s.Labels(), part.Shard)
-			}
-			var c model.Columns
-			if err := s.Read(&c); err != nil {
-				return got, err
-			}
-			samples := map[int64]uint64{}
-			for i, t := range c.T {
-				samples[t] = math.Float64bits(c.V[i])
-			}
-			got.samples[s.Labels().String()] = samples
-		}
 	}
 	for _, r := range db.Records("") {
 		isOwn := r.Key == retention.PolicyKey || r.Key == retention.SuspendedKey || r.Key == retention.RestoredKey || r.Key == restoredKey

@@ -9,21 +9,16 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-var (
-	_ model.Scanner = (*part)(nil)
-	_ model.Scanner = (*streamingReader)(nil)
-)
-
-// Scan implements model.Scanner. Unlike other reads, it cannot start over after a split.
-func (r *streamingReader) Scan(ctx context.Context, req *model.SelectRequest, fn func(model.Series) error) error {
-	err := r.db.whole().Scan(ctx, req, fn)
+// Scan implements model.Reader. Unlike other reads, it cannot start over after a split.
+func (db *DB) Scan(ctx context.Context, req *model.SelectRequest, fn func(model.Series) error) error {
+	err := db.whole().Scan(ctx, req, fn)
 	if errors.Is(err, ErrSplit) {
 		return fmt.Errorf("%w: %w; retry the request", model.ErrUnavailable, err)
 	}
 	return err
 }
 
-// Scan implements model.Scanner.
+// Scan implements model.Reader.
 func (p *part) Scan(ctx context.Context, req *model.SelectRequest, fn func(model.Series) error) error {
 	for i, s := range p.shards {
 		sel := s.Hold().Fix([]*model.SelectRequest{req})[0]

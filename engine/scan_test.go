@@ -41,7 +41,7 @@ func TestScanEqualsSelect(t *testing.T) {
 		}
 		ctx, read := holdRead(t, 1<<20)
 		req := &model.SelectRequest{MaxT: math.MaxInt64, Matchers: []*labels.Matcher{m}}
-		w.must(model.Scan(ctx, w.Reader(), req, func(s model.Series) error {
+		w.must(w.Reader().Scan(ctx, req, func(s model.Series) error {
 			var c model.Columns
 			err := s.Read(&c)
 			name := s.Labels().String()

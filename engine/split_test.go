@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -46,15 +47,42 @@ func splitTo(db *DB, target int) error {
 // requirePlaced checks that every series is in the shard that the layout assigns, and only there.
 func requirePlaced(t *testing.T, db *DB, series int) {
 	t.Helper()
-	sels, err := db.SelectSharded(t.Context(), []*model.SelectRequest{{MinT: math.MinInt64, MaxT: math.MaxInt64}})
-	require.NoError(t, err)
-	defer sels[0].Close()
-	require.Equal(t, series, sels[0].Len())
-	for _, s := range sels[0].Shards {
-		for _, x := range s.Series {
-			require.Equal(t, db.set.Place(db.set.Layout(), x.Key(), model.HashKey(x.Key())), s.Shard, x.Labels())
+	found := 0
+	require.NoError(t, eachPlacedSeries(t.Context(), db, func(model.Series) error {
+		found++
+		return nil
+	}))
+	require.Equal(t, series, found)
+}
+
+// eachPlacedSeries calls fn for all series of one snapshot. It fails if a series is in the wrong shard.
+func eachPlacedSeries(ctx context.Context, db *DB, fn func(model.Series) error) error {
+	reqs := []*model.SelectRequest{orAll(nil)}
+	var p *part
+	parts, err := readAll(ctx, db, func(all *part) ([][]*shard.Selection, error) {
+		p = all
+		parts, err := p.fix(reqs)
+		if err != nil {
+			return nil, err
+		}
+		return parts, p.fill(ctx, parts, reqs)
+	})
+	if err != nil {
+		return err
+	}
+	defer p.releaseAll(parts, reqs)
+
+	for i, sels := range parts {
+		for _, s := range sels[0].Series {
+			if id := p.shards[i].ID(); db.set.Place(db.set.Layout(), s.Key(), model.HashKey(s.Key())) != id {
+				return fmt.Errorf("%s is in shard %d", s.Labels(), id)
+			}
+			if err := fn(s); err != nil {
+				return err
+			}
 		}
 	}
+	return nil
 }
 
 //tier:basic,race

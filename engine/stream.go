@@ -11,8 +11,6 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-var _ model.StreamReader = (*part)(nil)
-
 const (
 	// fewestPieces is the number of pieces from which a selection is divided even if it fits in memory. A
 	// smaller one is faster whole, because its order is cached.
@@ -36,8 +34,16 @@ const (
 	parallelMatches = 512
 )
 
-// SelectStreams implements model.StreamReader.
-func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) (_ []*model.Stream, err error) {
+// SelectStreams implements model.Reader.
+func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
+	if opts.Whole {
+		return p.selectWhole(ctx, reqs)
+	}
+	return p.selectInPieces(ctx, reqs, opts.Together)
+}
+
+// selectInPieces returns a stream for each request, and divides the large selections.
+func (p *part) selectInPieces(ctx context.Context, reqs []*model.SelectRequest, together string) (_ []*model.Stream, err error) {
 	ctx, read := p.db.opts.Budget.Ensure(ctx)
 	defer read.Close()
 	held := len(p.shards)

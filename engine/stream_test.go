@@ -22,7 +22,7 @@ func TestStreamOfAnInstant(t *testing.T) {
 	f.append(pods("b", 200, 700, start.Add(time.Second)))
 	req := &model.SelectRequest{MaxT: math.MaxInt64}
 	want := f.read()
-	streams, err := model.SelectStreams(t.Context(), f.Reader(), []*model.SelectRequest{req}, "")
+	streams, err := f.Reader().SelectStreams(t.Context(), []*model.SelectRequest{req}, model.StreamOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestStreamReportsUntyped(t *testing.T) {
 		req := requestFor("m")
 		req.Narrowed = []string{"pod"}
 		for _, place := range []string{"head", "blocks"} {
-			streams, err := model.SelectStreams(t.Context(), f.Reader(), []*model.SelectRequest{req}, "")
+			streams, err := f.Reader().SelectStreams(t.Context(), []*model.SelectRequest{req}, model.StreamOptions{})
 			if err != nil {
 				t.Fatal(err)
 			}

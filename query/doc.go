@@ -63,6 +63,6 @@
 //
 // To see the stages of any query, set QueryOptions.Trace or run "strandline query --trace". DESIGN.md has the invariants.
 //
-// The cache requires Options.CacheBytes and a [model.ChangesReader]. Push-down requires a [model.Scatterer] whose nodes call
-// [Engine.Fragment].
+// The cache requires Options.CacheBytes and a reader that reports its changes. Push-down requires a [model.Scatterer] in the
+// reader's [model.Placement], whose nodes call [Engine.Fragment].
 package query

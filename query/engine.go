@@ -29,8 +29,8 @@ type Engine struct {
 	opts         *Options
 	parser       parser.Parser
 	storage      *promstorage.Storage
-	pairs        *PairReader   // nil without HA deduplication
-	subqueryStep *atomic.Int64 // milliseconds
+	pairs        model.Deduplicator // nil without HA deduplication
+	subqueryStep *atomic.Int64      // milliseconds
 
 	// The stages of a query; see pipeline.go.
 	statements *syntax.Parser
@@ -57,16 +57,16 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	if placed, ok := model.As[model.Placed](r); ok && placed.PairLabel() != "" && !opts.KeepReplicas {
-		r = NewPairReader(r, placed.PairLabel())
+	if label := r.Placement().PairLabel; label != "" && !opts.KeepReplicas {
+		r = NewPairReader(r, label)
 	}
 	slots := opts.Budget
 	if slots == nil {
 		slots = budget.New(budget.Options{Slots: opts.MaxConcurrent, Queued: opts.MaxQueued})
 	}
-	scatterer, pairs := scattererOf(r)
+	placement := r.Placement()
 
-	e := &Engine{opts: opts, parser: NewParser(opts), pairs: pairs, usage: newUsage(maxUsageBytes, opts.Clock.Now())}
+	e := &Engine{opts: opts, parser: NewParser(opts), pairs: placement.Deduplicator, usage: newUsage(maxUsageBytes, opts.Clock.Now())}
 	e.subqueryStep = new(atomic.Int64)
 	e.failures = new([NotFound + 1]atomic.Int64)
 	e.SetSubqueryStep(opts.SubqueryStep)
@@ -75,23 +75,11 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 	e.admission = admit.New(admit.Options{Budget: slots, Clock: opts.Clock, SlowQuery: opts.SlowQuery, Logger: opts.Logger, Tracker: opts.Tracker})
 	e.cache = cache.New(cache.Options{Bytes: opts.CacheBytes, MaxSamples: opts.MaxSamples, MaxSeries: opts.MaxSeries, Clock: opts.Clock})
 	e.executor = execute.New(execute.Options{MaxSamples: opts.MaxSamples, Timeout: opts.Timeout, DelayedNameRemoval: opts.DelayedNameRemoval, Logger: opts.Logger})
-	e.cluster = &pushdown.Coordinator{Cluster: scatterer, Parser: e.statements, Executor: e.executor, MaxSamples: opts.MaxSamples,
+	e.cluster = &pushdown.Coordinator{Cluster: placement.Scatterer, Parser: e.statements, Executor: e.executor, MaxSamples: opts.MaxSamples,
 		Session: rand.Uint64() | 1, Clock: opts.Clock, Logger: opts.Logger}
 	e.annotator = &annotate.Annotator{Reader: e.storage.Reader, MaxSeries: opts.MaxSeries}
 	e.fragments = &fragment.Evaluator{Parser: e.statements, Executor: e.executor, Cache: e.cache, MaxSamples: opts.MaxSamples}
 	return e, nil
-}
-
-// scattererOf returns the Scatterer that aggregations can be pushed down to, and the PairReader that
-// deduplicates the series of r. Either may be nil. A PairReader modifies data but does not prevent
-// push-down, because each fragment request carries its replica label.
-func scattererOf(r model.Reader) (model.Scatterer, *PairReader) {
-	pairs, ok := model.As[*PairReader](r)
-	if ok {
-		r = pairs.Reader
-	}
-	s, _ := model.As[model.Scatterer](r)
-	return s, pairs
 }
 
 // Instant evaluates expr at t. A failure is an *Error.

@@ -44,7 +44,7 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	}
 
 	in := fragment.Input{Request: req, SplitLabel: req.ReplicaLabel, SubqueryStep: e.currentSubqueryStep()}
-	if placed, ok := model.As[model.Placed](r); ok && req.ReplicaLabel != "" && placed.PairLabel() == req.ReplicaLabel {
+	if req.ReplicaLabel != "" && r.Placement().PairLabel == req.ReplicaLabel {
 		r = e.deduplicated(r, req.ReplicaLabel) // r has all replicas of each of its series
 		in.SplitLabel = ""
 	}
@@ -58,9 +58,9 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 }
 
 // deduplicated returns a PairReader over r, which shares its statistics with the engine's if the label is the same.
-func (e *Engine) deduplicated(r model.Reader, label string) *PairReader {
-	if e.pairs != nil && e.pairs.label == label {
-		return e.pairs.over(r)
+func (e *Engine) deduplicated(r model.Reader, label string) model.Reader {
+	if e.pairs != nil && e.pairs.ReplicaLabel() == label {
+		return e.pairs.Over(r)
 	}
 	return NewPairReader(r, label)
 }

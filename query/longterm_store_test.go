@@ -80,7 +80,7 @@ func (h *history) maintain() {
 		h.must(db.Maintain(h.t.Context()))
 	}
 
-	if h.dbs[0].PairLabel() != "" {
+	if h.dbs[0].Placement().PairLabel != "" {
 		const week = 7 * dayMs // the default age and window of warm blocks
 		now := h.clock.ms.Load()
 		h.dedupedTo = now - now%week - week

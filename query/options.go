@@ -36,9 +36,9 @@ type Options struct {
 	SubqueryStep time.Duration
 	// CacheBytes is the maximum size of the query cache. A repeated query reuses its label work. When
 	// it is repeated over a later range, only its new steps are computed, which requires a
-	// model.ChangesReader. Results share memory with the cache and must not be modified. 0 disables it.
+	// reader that reports its changes. Results share memory with the cache and must not be modified. 0 disables it.
 	CacheBytes int64
-	// KeepReplicas disables the automatic HA deduplication of a reader that records a replica label (model.Placed),
+	// KeepReplicas disables the automatic HA deduplication of a reader that records a replica label (model.Placement),
 	// so that queries see the series of each replica. It has no effect on a PairReader that is passed to New.
 	KeepReplicas bool
 	// RequireScope makes a query or subscription fail with scope.ErrMissing if its context has no scope. By default, it

@@ -16,16 +16,10 @@ import (
 
 // PairReader deduplicates the series of an HA pair. See NewPairReader.
 type PairReader struct {
-	model.Reader
+	inner  model.Reader
 	label  string
 	shared *pairShared
 }
-
-var (
-	_ model.ShardedReader = (*PairReader)(nil)
-	_ model.StreamReader  = (*PairReader)(nil)
-	_ model.ChangesReader = (*PairReader)(nil)
-)
 
 // pairShared is what readers of the same pairs share.
 type pairShared struct {
@@ -53,8 +47,21 @@ func (p *PairReader) Dropped() uint64 { return p.shared.dropped.Load() }
 // Switches returns the number of times that reads switched from one replica to another.
 func (p *PairReader) Switches() uint64 { return p.shared.switches.Load() }
 
-// over is the same for another reader.
-func (p *PairReader) over(r model.Reader) *PairReader { return &PairReader{r, p.label, p.shared} }
+// ReplicaLabel implements model.Deduplicator.
+func (p *PairReader) ReplicaLabel() string { return p.label }
+
+// Over implements model.Deduplicator.
+func (p *PairReader) Over(r model.Reader) model.Reader { return &PairReader{r, p.label, p.shared} }
+
+// Placement implements model.Reader. Merging changes data but allows push-down, because each fragment request
+// carries the replica label.
+func (p *PairReader) Placement() model.Placement {
+	inner := p.inner.Placement()
+	if inner.Deduplicator != nil { // A fragment request has only one replica label.
+		return model.Placement{Deduplicator: p}
+	}
+	return model.Placement{Scatterer: inner.Scatterer, Deduplicator: p}
+}
 
 // raw reports whether a request, which may be nil, selects the series as they are stored.
 func (p *PairReader) raw(req *model.SelectRequest) bool { return req != nil && req.Names(p.label) }
@@ -92,25 +99,6 @@ func choiceAffected(minT, maxT int64) (int64, int64) {
 	return minT, maxT
 }
 
-// SelectAll implements model.Reader.
-func (p *PairReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	has := func(sel *model.Selection) bool { return p.anyPaired(sel.Series) }
-	sels, paired, err := look(ctx, p, reqs, p.Reader.SelectAll, has)
-	if err != nil {
-		return nil, err
-	}
-	for k, req := range reqs {
-		if paired[k] {
-			sels[k] = p.join(sels[k], req)
-		}
-		if err := req.Allows(len(sels[k].Series)); err != nil {
-			model.CloseAll(sels)
-			return nil, err
-		}
-	}
-	return sels, nil
-}
-
 // anyPaired reports whether one of the series has the label of the senders.
 func (p *PairReader) anyPaired(list []model.Series) bool {
 	return slices.ContainsFunc(list, func(s model.Series) bool {
@@ -121,22 +109,18 @@ func (p *PairReader) anyPaired(list []model.Series) bool {
 	})
 }
 
-// SelectStreams implements model.StreamReader.
-func (p *PairReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
-	if together != "" { // pieces can keep one label's series together, which is ours
-		return model.Streams(p.SelectAll(ctx, reqs))
+// SelectStreams implements model.Reader.
+func (p *PairReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
+	if opts == (model.StreamOptions{}) {
+		opts.Together = p.label
+	} else { // Pieces can keep the series of only one label together, and merging needs that for the replica label.
+		opts = model.StreamOptions{Whole: true}
 	}
-	ask := func(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Stream, error) {
-		return model.SelectStreams(ctx, p.Reader, reqs, p.label)
+	streams, paired, err := p.selectStored(ctx, reqs, opts)
+	if err != nil {
+		return nil, err
 	}
-	has := func(s *model.Stream) bool {
-		if s.Pieces > 1 || s.Labelled || s.Unlabelled {
-			return s.Labelled
-		}
-		list, _ := s.Piece(ctx, 0) // whoever takes it gets the error
-		return p.anyPaired(list)
-	}
-	streams, paired, err := look(ctx, p, reqs, ask, has)
+
 	for k, s := range streams {
 		piece := s.Piece
 		s.Piece = func(ctx context.Context, i int) ([]model.Series, error) {
@@ -145,47 +129,57 @@ func (p *PairReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequ
 				return nil, asAsked(err, reqs[k])
 			}
 			if paired[k] {
-				list = p.join(&model.Selection{Series: list}, reqs[k]).Series
+				list = p.join(list, reqs[k])
 			}
 			return list, reqs[k].Allows(len(list))
 		}
 	}
-	return streams, err
+	return streams, nil
 }
 
-// SelectSharded implements model.ShardedReader.
-func (p *PairReader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	ask := func(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-		return model.SelectSharded(ctx, p.Reader, reqs)
+// hasPairs reports whether a stream may have series with the replica label.
+func (p *PairReader) hasPairs(ctx context.Context, s *model.Stream) bool {
+	if s.Pieces > 1 || s.Labelled || s.Unlabelled {
+		return s.Labelled
 	}
-	has := func(sel *model.ShardedSelection) bool {
-		return slices.ContainsFunc(sel.Shards, func(s model.ShardSeries) bool {
-			return slices.ContainsFunc(s.Series, func(s model.KeyedSeries) bool { return model.KeyHas(s.Key(), p.label) })
-		})
+	list, _ := s.Piece(ctx, 0) // The caller receives the error when it reads the piece.
+	return p.anyPaired(list)
+}
+
+// Scan implements model.Reader. Merging needs the series of all replicas at the same time, so it uses the Scan
+// of the storage only if there is nothing to merge.
+func (p *PairReader) Scan(ctx context.Context, req *model.SelectRequest, fn func(model.Series) error) error {
+	if p.raw(req) {
+		return p.inner.Scan(ctx, req, fn)
 	}
-	sels, paired, err := look(ctx, p, reqs, ask, has)
+
+	lookup := *req
+	lookup.LabelLimit = 1
+	lookupCtx, memory := budget.Part(ctx)
+	replicas, err := p.inner.LabelValues(lookupCtx, p.label, &lookup)
+	memory.Close()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	for k, req := range reqs {
-		if paired[k] {
-			p.joinShards(sels[k], req)
-		}
-		if err := req.Allows(sels[k].Len()); err != nil {
-			closeAll(sels)
-			return nil, err
-		}
+	if len(replicas) > 0 {
+		return model.ScanStreams(ctx, p, req, fn)
 	}
-	return sels, nil
+
+	// A pair that is first written after the lookup would be visited without being merged. The scan started
+	// before that write, so it may omit the pair.
+	unpaired := *req
+	unpaired.Matchers = append(slices.Clip(req.Matchers), labels.MustNewMatcher(labels.MatchEqual, p.label, ""))
+	unpaired.Narrowed = append(slices.Clip(req.Narrowed), p.label)
+	return p.inner.Scan(ctx, &unpaired, fn)
 }
 
-// Changes implements model.ChangesReader. For an HA pair, one sample can change which replica is
+// Changes implements model.Reader. For an HA pair, one sample can change which replica is
 // chosen for its entire time bucket, and for an adjacent one.
 func (p *PairReader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
 	whole := *req
 	whole.Within.MinT, whole.Within.MaxT = choiceInput(req.Within.MinT, req.Within.MaxT)
 	whole.Label = p.label
-	c := model.ChangesOf(ctx, p.Reader, &whole)
+	c := p.inner.Changes(ctx, &whole)
 	if c != nil && c.Labelled {
 		for i, t := range c.Times {
 			c.Times[i].MinT, c.Times[i].MaxT = choiceAffected(t.MinT, t.MaxT)
@@ -194,44 +188,41 @@ func (p *PairReader) Changes(ctx context.Context, req *model.ChangesRequest) *mo
 	return c
 }
 
-func closeAll[S interface{ Close() }](sels []S) {
-	for _, s := range sels {
-		s.Close()
-	}
-}
-
-// look selects for requests until it is known which of them meet a pair's series; of these it
-// has whole buckets then.
-func look[S interface{ Close() }](ctx context.Context, p *PairReader, reqs []*model.SelectRequest,
-	sel func(context.Context, []*model.SelectRequest) ([]S, error), has func(S) bool,
-) (sels []S, paired []bool, err error) {
-	ask, paired := make([]*model.SelectRequest, len(reqs)), make([]bool, len(reqs))
+// selectStored selects the stored series, and reports which streams have series of an HA pair. It repeats the
+// selection until the time range of those streams includes the whole buckets that merging needs.
+func (p *PairReader) selectStored(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, []bool, error) {
+	stored := make([]*model.SelectRequest, len(reqs))
 	for k, req := range reqs {
-		if ask[k] = req; !p.raw(req) {
-			twice := *req
-			twice.MaxSeries *= 2
-			ask[k] = &twice
+		stored[k] = req
+		if !p.raw(req) {
+			stored[k] = new(*req)
+			stored[k].MaxSeries *= 2
 		}
 	}
+
+	paired := make([]bool, len(reqs))
 	for {
-		if sels, err = sel(ctx, ask); err != nil {
+		streams, err := p.inner.SelectStreams(ctx, stored, opts)
+		if err != nil {
 			return nil, nil, asAsked(err, reqs...)
 		}
-		found := false // a pair may come from one look to the next
-		for k, x := range sels {
-			if !paired[k] && !p.raw(reqs[k]) && has(x) {
-				ask[k].MinT, ask[k].MaxT = choiceInput(reqs[k].MinT, reqs[k].MaxT)
-				paired[k], found = true, true
+
+		found := false // A pair can be written between two attempts.
+		for k, s := range streams {
+			if !paired[k] && !p.raw(reqs[k]) && p.hasPairs(ctx, s) {
+				stored[k].MinT, stored[k].MaxT = choiceInput(reqs[k].MinT, reqs[k].MaxT)
+				paired[k] = true
+				found = true
 			}
 		}
 		if !found {
-			return sels, paired, nil
+			return streams, paired, nil
 		}
-		closeAll(sels) // all once more, since they are to be of one instant
+		model.CloseStreams(streams) // All are selected again, because they must be from one snapshot.
 	}
 }
 
-// asAsked makes an error about the limit that look has doubled one about the limit that was set.
+// asAsked makes an error about the limit that selectStored has doubled one about the limit that was set.
 func asAsked(err error, reqs ...*model.SelectRequest) error {
 	if limit, is := errors.AsType[*model.LimitError](err); is && limit.What == "series" {
 		for _, req := range reqs {
@@ -243,49 +234,15 @@ func asAsked(err error, reqs ...*model.SelectRequest) error {
 	return err
 }
 
-// join makes of a selection over whole buckets the one that was asked for.
-func (p *PairReader) join(sel *model.Selection, req *model.SelectRequest) *model.Selection {
-	out := &model.Selection{Release: sel.Close}
-	for _, s := range p.group(sel.Series) {
+// join merges series that were selected for whole buckets, and restricts them to the time range of req.
+func (p *PairReader) join(list []model.Series, req *model.SelectRequest) []model.Series {
+	groups := p.group(list)
+	out := make([]model.Series, len(groups))
+	for i, s := range groups {
 		s.minT, s.maxT = req.MinT, req.MaxT
-		out.Series = append(out.Series, s)
+		out[i] = s
 	}
 	return out
-}
-
-// joinShards is join for the other form. Shards whose series are of one pair become one: that
-// is so in a data directory which does not place series without the label.
-func (p *PairReader) joinShards(sel *model.ShardedSelection, req *model.SelectRequest) {
-	of := map[string]int{} // the shard of a series without the label
-	var key []byte
-	for i, s := range sel.Shards {
-		for _, x := range s.Series {
-			key = model.AppendKeyWithout(key[:0], x.Key(), p.label)
-			if first, seen := of[string(key)]; seen && first != i {
-				all := model.ShardSeries{Shard: -1}
-				for _, s := range sel.Shards {
-					all.Series = append(all.Series, s.Series...)
-				}
-				sel.Shards = []model.ShardSeries{all}
-				p.joinShards(sel, req)
-				return
-			}
-			of[string(key)] = i
-		}
-	}
-	for i := range sel.Shards {
-		s := &sel.Shards[i]
-		model.SortSeries(s.Series)
-		list := make([]model.Series, len(s.Series))
-		for k, x := range s.Series {
-			list[k] = x
-		}
-		s.Series = s.Series[:0:0]
-		for _, x := range p.group(list) {
-			x.minT, x.maxT = req.MinT, req.MaxT
-			s.Series = append(s.Series, x)
-		}
-	}
 }
 
 // group joins the senders' series, which are sorted by their labels; what it returns is sorted
@@ -422,16 +379,26 @@ func (p *PairReader) LabelNames(ctx context.Context, req *model.SelectRequest) (
 		req.LabelLimit++
 	}
 
-	names, err := p.Reader.LabelNames(ctx, req)
+	names, err := p.inner.LabelNames(ctx, req)
 	if err != nil || p.raw(req) {
 		return names, err
 	}
 	return slices.DeleteFunc(names, func(n string) bool { return n == p.label }), nil
 }
 
+// LabelValues implements model.Reader. It also returns the values of the replica label.
+func (p *PairReader) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
+	return p.inner.LabelValues(ctx, name, req)
+}
+
+// Metadata implements model.Reader.
+func (p *PairReader) Metadata(ctx context.Context, metric string) ([]model.Metadata, error) {
+	return p.inner.Metadata(ctx, metric)
+}
+
 // Exemplars implements model.Reader. It returns the exemplars of all replicas.
 func (p *PairReader) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
-	list, err := p.Reader.Exemplars(ctx, req)
+	list, err := p.inner.Exemplars(ctx, req)
 	if err != nil || p.raw(req) {
 		return list, err
 	}

@@ -2,7 +2,6 @@ package query_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -179,14 +178,14 @@ type coming struct {
 	b     *model.Batch
 }
 
-func (c *coming) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (c *coming) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	if c.looks--; c.looks < 0 && c.b != nil {
 		if _, err := c.Append(ctx, c.b); err != nil {
 			return nil, err
 		}
 		c.b = nil
 	}
-	return c.Store.SelectAll(ctx, reqs)
+	return c.Store.SelectStreams(ctx, reqs, opts)
 }
 
 // TestPairComes: a pair that is there only when another selector's buckets are looked at whole
@@ -203,7 +202,7 @@ func TestPairComes(t *testing.T) {
 	for _, name := range []string{"seconds_total", "new_total"} {
 		reqs = append(reqs, &model.SelectRequest{MinT: 50_000, MaxT: 70_000, Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", name)}})
 	}
-	sels, err := r.SelectAll(t.Context(), reqs)
+	sels, err := model.SelectAll(t.Context(), r, reqs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,67 +217,6 @@ func TestPairComes(t *testing.T) {
 	}
 }
 
-// inShards is a storage with a shard for each sender, or with one for all.
-type inShards struct {
-	*querytest.Store
-	apart bool
-}
-
-func (s *inShards) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	out, err := model.SelectSharded(ctx, struct{ model.Reader }{s.Store}, reqs)
-	for _, sel := range out {
-		shards := []model.ShardSeries{{Shard: 0, Applied: 7}, {Shard: 1, Applied: 7}}
-		for _, x := range sel.Shards[0].Series {
-			i := 0
-			if s.apart && x.Labels().Get("replica") == "r1" {
-				i = 1
-			}
-			shards[i].Series = append(shards[i].Series, x)
-		}
-		slices.Reverse(shards[0].Series)
-		sel.Shards = shards
-	}
-	return out, err
-}
-
-// TestPairSharded: a pair's series are joined by shard as they are in a sorted selection, also
-// where its senders' lie in different shards.
-func TestPairSharded(t *testing.T) {
-	store := pairStore(t, 3*pair.Bucket, func(sender int, at int64) bool { return sender == 1 || at < pair.Bucket })
-	req := &model.SelectRequest{MinT: pair.Bucket / 2, MaxT: 2 * pair.Bucket}
-	for _, apart := range []bool{false, true} {
-		r := query.NewPairReader(&inShards{store, apart}, "replica")
-		sel, err := model.Select(t.Context(), r, req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		sharded, err := model.SelectSharded(t.Context(), r, []*model.SelectRequest{req})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if n := len(sharded[0].Shards); sharded[0].Len() != 2 || n == 1 != apart || apart && sharded[0].Shards[0].Shard != -1 {
-			t.Fatalf("apart %v: %d series in %d shards", apart, sharded[0].Len(), n)
-		}
-		for _, part := range sharded[0].Shards {
-			for _, s := range part.Series {
-				i := slices.IndexFunc(sel.Series, func(x model.Series) bool { return labels.Equal(x.Labels(), s.Labels()) })
-				var got, want model.Columns
-				if err := errors.Join(s.Read(&got), sel.Series[i].Read(&want)); err != nil {
-					t.Fatal(err)
-				}
-				if !slices.Equal(got.T, want.T) || !slices.Equal(got.V, want.V) || string(s.Key()) != string(model.AppendKey(nil, s.Labels())) {
-					t.Errorf("apart %v: %s differs", apart, s.Labels())
-				}
-			}
-		}
-		sel.Close()
-		sharded[0].Close()
-	}
-	if n := store.Open(); n != 0 {
-		t.Errorf("%d selections are open", n)
-	}
-}
-
 // limitedNames returns only as many label names as a request requires.
 type limitedNames struct{ model.Reader }
 
@@ -289,7 +227,7 @@ func (r limitedNames) LabelNames(ctx context.Context, req *model.SelectRequest) 
 
 func TestReplicaLabelDoesNotCountTowardsLabelLimit(t *testing.T) {
 	store := pairStore(t, pair.Bucket, func(int, int64) bool { return true })
-	q, err := query.NewQueryable(query.NewPairReader(limitedNames{store}, "job"), nil).Querier(0, pair.Bucket)
+	q, err := query.NewQueryable(query.NewPairReader(limitedNames{store}, "job")).Querier(0, pair.Bucket)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -65,23 +66,26 @@ func TestPieces(t *testing.T) {
 		`alone - m`, `topk(3, m)`, `count(histogram_count(m) or alone)`, `stdvar(max_over_time(alone[2m:20s]))`,
 	} {
 		for _, maxSeries := range []int{0, 1, 259, 260} {
-			whole, pieces := answer(t.Context(), db, maxSeries, expr), answer(t.Context(), onlyPieces{db.Reader().(model.StreamReader)}, maxSeries, expr)
+			whole, pieces := answer(t.Context(), querytest.Undivided(db), maxSeries, expr), answer(t.Context(), onlyPieces{db}, maxSeries, expr)
 			if refused := fmt.Sprintf("limit of %d series", maxSeries); (maxSeries == 1 || whole != pieces) && !(strings.Contains(whole, refused) && strings.Contains(pieces, refused)) {
 				t.Errorf("%s, %d series:\nwhole  %.300s\npieces %.300s", expr, maxSeries, whole, pieces)
 			}
 		}
 		for _, selectors := range [][]string{{`{job="1"}`, `{i=~".*[0-6]"}`, `{i=~"1.."}`}, {`{job!="0"}`, `{i="130"}`}, {`{__name__="alone"}`, `{i="130"}`}} {
 			ctx := withScope(t, selectors...)
-			whole := answer(ctx, struct{ model.Reader }{db}, 0, expr)
+			whole := answer(ctx, querytest.Undivided(db), 0, expr)
 			require.Contains(t, whole, "@[", "no result")
-			require.Equal(t, whole, answer(ctx, onlyPieces{db.Reader().(model.StreamReader)}, 0, expr), "%s in %s", expr, selectors)
+			require.Equal(t, whole, answer(ctx, onlyPieces{db}, 0, expr), "%s in %s", expr, selectors)
 		}
 	}
 }
 
 // onlyPieces fails a query if one of the readers above it asks for whole selections.
-type onlyPieces struct{ model.StreamReader }
+type onlyPieces struct{ model.Reader }
 
-func (onlyPieces) SelectAll(context.Context, []*model.SelectRequest) ([]*model.Selection, error) {
-	return nil, errors.New("asked for all at once")
+func (r onlyPieces) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
+	if opts.Whole {
+		return nil, errors.New("asked for all at once")
+	}
+	return r.Reader.SelectStreams(ctx, reqs, opts)
 }

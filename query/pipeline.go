@@ -127,7 +127,7 @@ func (e *Engine) planSettings(stmt *syntax.Statement, o *QueryOptions, within *s
 		MaxSeries:          e.opts.MaxSeries,
 	}
 	if e.pairs != nil {
-		s.ReplicaLabel = e.pairs.label
+		s.ReplicaLabel = e.pairs.ReplicaLabel()
 	}
 	// The statistics per step would lack the work of the other nodes, and these cannot apply a filter.
 	needsLocal := s.StepStats || within.HasFilter()

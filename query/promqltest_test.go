@@ -34,7 +34,7 @@ func TestBuiltin(t *testing.T) {
 	}
 	promqltest.RunBuiltinTestsWithStorage(t, e.Upstream(), func(testing.TB) storage.Storage {
 		s := querytest.New()
-		return &querytest.Storage{Queryable: query.NewQueryable(s, nil), W: s, Cumulative: true}
+		return &querytest.Storage{Queryable: query.NewQueryable(s), W: s, Cumulative: true}
 	})
 }
 
@@ -74,7 +74,7 @@ func TestBuiltinOnEngine(t *testing.T) {
 				if blocks {
 					w = &flushing{DB: db}
 				}
-				return &querytest.Storage{Queryable: query.NewQueryable(db, nil), W: w, Cumulative: true, OnClose: db.Close}
+				return &querytest.Storage{Queryable: query.NewQueryable(db), W: w, Cumulative: true, OnClose: db.Close}
 			})
 		})
 	}

@@ -131,7 +131,7 @@ type gate struct {
 	in, out chan struct{}
 }
 
-func (g *gate) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (g *gate) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	select {
 	case g.in <- struct{}{}:
 	case <-ctx.Done():
@@ -142,7 +142,7 @@ func (g *gate) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*m
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	return g.Store.SelectAll(ctx, reqs)
+	return g.Store.SelectStreams(ctx, reqs, opts)
 }
 
 // TestQueue: one query runs, one waits, a third is refused; a waiting query can be cancelled.
@@ -213,7 +213,7 @@ func TestIterator(t *testing.T) {
 		if _, err := s.Append(context.Background(), &b); err != nil {
 			t.Fatal(err)
 		}
-		q, _ := query.NewQueryable(s, nil).Querier(math.MinInt64, math.MaxInt64)
+		q, _ := query.NewQueryable(s).Querier(math.MinInt64, math.MaxInt64)
 		defer q.Close()
 		set := q.Select(context.Background(), true, nil)
 		if !set.Next() {
@@ -266,7 +266,7 @@ type advancing struct {
 	asked int // for how many selections
 }
 
-func (a *advancing) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (a *advancing) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.v++
@@ -275,7 +275,7 @@ func (a *advancing) SelectAll(ctx context.Context, reqs []*model.SelectRequest) 
 	if _, err := a.Append(ctx, b); err != nil {
 		return nil, err
 	}
-	return a.Store.SelectAll(ctx, reqs)
+	return a.Store.SelectStreams(ctx, reqs, opts)
 }
 
 // TestOneInstant: what a query names twice is the same, although more is stored meanwhile.

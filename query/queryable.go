@@ -13,12 +13,6 @@ import (
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-// Limits restrict what one querier may read. 0 means no limit.
-type Limits struct {
-	MaxSeries  int   // per Select
-	MaxSamples int64 // decoded samples held in memory
-}
-
 // Queryable reads a model.Reader through Prometheus' storage interfaces. It is safe for concurrent use.
 //
 // A querier runs all pending selections together, so a selector that appears twice in a query returns the same samples. Its
@@ -33,13 +27,9 @@ var (
 	_ storage.ExemplarQueryable = (*Queryable)(nil)
 )
 
-// NewQueryable returns a Queryable over r; nil limits mean none.
-func NewQueryable(r model.Reader, limits *Limits) *Queryable {
-	s := &promstorage.Storage{Reader: r}
-	if limits != nil {
-		s.Limits = promstorage.Limits(*limits)
-	}
-	return &Queryable{storage: s}
+// NewQueryable returns a Queryable over r, without limits.
+func NewQueryable(r model.Reader) *Queryable {
+	return &Queryable{storage: &promstorage.Storage{Reader: r}}
 }
 
 // Querier implements storage.Queryable; the times are in milliseconds, inclusive.

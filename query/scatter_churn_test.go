@@ -145,7 +145,7 @@ func pushedDown(trace *query.Trace) *query.Trace {
 type cachingSpread struct{ *spread }
 
 func (s cachingSpread) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
-	return model.ChangesOf(ctx, s.Reader, req)
+	return s.Reader.Changes(ctx, req)
 }
 
 // TestScatterChurn compares push-down with a standalone server for short-lived series, topk with ties, and

@@ -31,6 +31,10 @@ type spread struct {
 	asked atomic.Int64
 }
 
+func (s *spread) Placement() model.Placement { return model.Placement{Scatterer: s} }
+
+func (*spread) Changes(context.Context, *model.ChangesRequest) *model.Changes { return nil }
+
 func (s *spread) Elsewhere() bool { return s.nodes > 1 }
 
 func (s *spread) Scatter(ctx context.Context, request []byte) ([][]byte, error) {
@@ -53,14 +57,16 @@ type share struct {
 	label    string
 }
 
-func (s *share) PairLabel() string { return s.label }
+func (s *share) Placement() model.Placement { return model.Placement{PairLabel: s.label} }
 
-func (s *share) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	all, err := s.Reader.SelectAll(ctx, reqs)
+func (*share) Changes(context.Context, *model.ChangesRequest) *model.Changes { return nil }
+
+func (s *share) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
+	all, err := model.SelectAll(ctx, s.Reader, reqs)
 	for i, sel := range all {
 		all[i] = s.of(sel)
 	}
-	return all, err
+	return model.Streams(all, err)
 }
 
 func (s *share) of(sel *model.Selection) *model.Selection {
@@ -143,7 +149,7 @@ func TestBuiltinScattered(t *testing.T) {
 	s := &suiteEngine{QueryEngine: e.Upstream(), t: t}
 	promqltest.RunBuiltinTestsWithStorage(t, s, func(testing.TB) storage.Storage {
 		st := querytest.New()
-		return &querytest.Storage{Queryable: query.NewQueryable(st, nil), W: st, Cumulative: true}
+		return &querytest.Storage{Queryable: query.NewQueryable(st), W: st, Cumulative: true}
 	})
 	t.Logf("%d aggregations were done in parts", s.parts)
 	if s.parts < 200 {
@@ -260,7 +266,7 @@ func TestScatterNames(t *testing.T) {
 // noSelect is a reader that can only be asked to work.
 type noSelect struct{ *spread }
 
-func (*noSelect) SelectAll(context.Context, []*model.SelectRequest) ([]*model.Selection, error) {
+func (*noSelect) SelectStreams(context.Context, []*model.SelectRequest, model.StreamOptions) ([]*model.Stream, error) {
 	return nil, model.ErrUnavailable
 }
 

@@ -20,19 +20,13 @@ import (
 // Engine does this itself. A read whose context has no scope fails with scope.ErrMissing.
 func Scoped(r model.Reader) model.Reader {
 	if p, ok := r.(*PairReader); ok { // A scope applies to the stored series, before they are merged.
-		return p.over(Scoped(p.Reader))
+		return p.Over(Scoped(p.inner))
 	}
 	return scopedReader{r}
 }
 
 // scopedReader does not embed its reader, so that a new method of model.Reader cannot bypass the scope.
 type scopedReader struct{ r model.Reader }
-
-var (
-	_ model.ShardedReader = scopedReader{}
-	_ model.StreamReader  = scopedReader{}
-	_ model.ChangesReader = scopedReader{}
-)
 
 // restrict returns the requests that replace reqs, and the number of them for each of reqs.
 func restrict(ctx context.Context, reqs ...*model.SelectRequest) (all []*model.SelectRequest, counts []int, _ error) {
@@ -63,81 +57,106 @@ func restrict(ctx context.Context, reqs ...*model.SelectRequest) (all []*model.S
 	return all, counts, nil
 }
 
-// SelectAll implements model.Reader.
-func (s scopedReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+// SelectStreams implements model.Reader.
+func (s scopedReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
+	if err := scope.Check(ctx); err != nil { // Of also returns nil if the context has lost its scope.
+		return nil, err
+	}
+	within := scope.Of(ctx)
+	if within == nil {
+		return s.r.SelectStreams(ctx, reqs, opts)
+	}
+	if within.HasFilter() { // The storage cannot apply the filter, so it must not stop at a Limit.
+		opts = model.StreamOptions{Whole: true}
+	}
+
 	all, counts, err := restrict(ctx, reqs...)
 	if err != nil {
 		return nil, err
 	}
-	sels, err := s.r.SelectAll(ctx, all)
+	streams, err := s.r.SelectStreams(ctx, all, opts)
 	if err != nil {
 		return nil, err
 	}
 
-	if within := scope.Of(ctx); within.HasFilter() {
-		for _, sel := range sels {
-			keepMatching(sel, within)
+	if within.HasFilter() {
+		for _, stream := range streams {
+			stream.Map(func(list []model.Series) ([]model.Series, error) { return seriesInScope(list, within), nil })
 		}
 	}
 	if len(all) == len(reqs) {
-		return sels, nil
+		return streams, nil
 	}
 
-	out, rest := make([]*model.Selection, len(reqs)), sels
+	out := make([]*model.Stream, len(reqs))
 	for k, n := range counts {
-		out[k], rest = model.MergeSelections(rest[:n]), rest[n:]
-		if err := reqs[k].Allows(len(out[k].Series)); err != nil {
-			model.CloseAll(sels)
-			return nil, err
+		out[k] = model.MergeStreams(streams[:n], reqs[k], opts.Together)
+		streams = streams[n:]
+		if err == nil && n > 1 && opts.Whole { // The storage has enforced MaxSeries only per selector.
+			err = out[k].Each(ctx, reqs[k], func([]model.Series) {})
 		}
+	}
+	if err != nil {
+		model.CloseStreams(out)
+		return nil, err
 	}
 	return out, nil
 }
 
-// keepMatching removes the series outside a scope from a selection.
-func keepMatching(sel *model.Selection, within *scope.Scope) {
-	var kept []model.Series
-	for _, series := range sel.Series {
+// seriesInScope returns the series of a list that are in a scope.
+func seriesInScope(list []model.Series, within *scope.Scope) (kept []model.Series) {
+	for _, series := range list {
 		if within.Matches(series.Labels()) {
 			kept = append(kept, series)
 		}
 	}
-	sel.Series = kept
+	return kept
 }
 
-// SelectStreams implements model.StreamReader.
-func (s scopedReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
-	if scope.Of(ctx).HasFilter() {
-		return model.Streams(s.SelectAll(ctx, reqs))
-	}
-
-	all, counts, err := restrict(ctx, reqs...)
+// Scan implements model.Reader. It scans each selector of the scope in turn.
+func (s scopedReader) Scan(ctx context.Context, req *model.SelectRequest, fn func(model.Series) error) error {
+	reqs, _, err := restrict(ctx, req)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	within := scope.Of(ctx)
+	hasFilter := within.HasFilter()
+	if len(reqs) == 1 && !hasFilter {
+		return s.r.Scan(ctx, reqs[0], fn)
+	}
+	if s.r.Placement().Deduplicator != nil { // Without its replica label, a series does not show which selectors match it.
+		return model.ScanStreams(ctx, s, req, fn)
 	}
 
-	streams, err := model.SelectStreams(ctx, s.r, all, together)
-	if err != nil || len(all) == len(reqs) {
-		return streams, err
+	for i, restricted := range reqs {
+		err := s.r.Scan(ctx, restricted, func(series model.Series) error {
+			ls := series.Labels()
+			if matchesAny(reqs[:i], ls) { // The selectors can overlap.
+				return nil
+			}
+			if hasFilter && !within.Matches(ls) {
+				return nil
+			}
+			return fn(series)
+		})
+		if err != nil {
+			return err
+		}
 	}
-	out := make([]*model.Stream, len(reqs))
-	for k, n := range counts {
-		out[k], streams = model.MergeStreams(streams[:n], reqs[k], together), streams[n:]
-	}
-	return out, nil
+	return nil
 }
 
-// SelectSharded implements model.ShardedReader.
-func (s scopedReader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	if scope.Check(ctx) == nil && scope.Of(ctx) == nil {
-		return model.SelectSharded(ctx, s.r, reqs)
-	}
-	return model.SelectSharded(ctx, struct{ model.Reader }{s}, reqs) // uses SelectAll
+// matchesAny reports whether one of the requests selects a series with the given labels.
+func matchesAny(reqs []*model.SelectRequest, ls labels.Labels) bool {
+	return slices.ContainsFunc(reqs, func(req *model.SelectRequest) bool { return labels.Selector(req.Matchers).Matches(ls) })
 }
 
-// Changes implements model.ChangesReader. It includes the changes outside the scope.
+// Placement implements model.Reader. It hides that of the storage, because a Scatterer would ignore the scope.
+func (scopedReader) Placement() model.Placement { return model.Placement{} }
+
+// Changes implements model.Reader. It includes the changes outside the scope.
 func (s scopedReader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
-	return model.ChangesOf(ctx, s.r, req)
+	return s.r.Changes(ctx, req)
 }
 
 // LabelNames implements model.Reader.

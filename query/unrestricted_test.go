@@ -40,12 +40,12 @@ func TestScopedReaderRejectsContextWithoutScope(t *testing.T) {
 			return err
 		},
 		"SelectStreams": func(ctx context.Context, r model.Reader) error {
-			streams, err := model.SelectStreams(ctx, r, []*model.SelectRequest{req}, "")
+			streams, err := r.SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 			model.CloseStreams(streams)
 			return err
 		},
 		"Scan": func(ctx context.Context, r model.Reader) error {
-			return model.Scan(ctx, r, req, func(model.Series) error { return nil })
+			return r.Scan(ctx, req, func(model.Series) error { return nil })
 		},
 		"LabelNames": func(ctx context.Context, r model.Reader) error {
 			_, err := r.LabelNames(ctx, req)

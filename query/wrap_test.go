@@ -41,8 +41,7 @@ func TestPushDownThroughWrappers(t *testing.T) {
 	store := querytest.New()
 	load(t, store, 5, 100)
 	pairs := func(r model.Reader) model.Reader { return query.NewPairReader(r, "i") } // merges all series
-	embedded := func(r model.Reader) model.Reader { return struct{ model.Reader }{r} }
-	type chain []func(model.Reader) model.Reader // innermost first
+	type chain []func(model.Reader) model.Reader                                      // innermost first
 	for name, c := range map[string]struct {
 		wrappers   chain
 		count      float64
@@ -53,7 +52,8 @@ func TestPushDownThroughWrappers(t *testing.T) {
 		"around deduplication":  {chain{preserving, pairs, preserving}, 1, true},
 		"filtering":             {chain{preserving, hideFirstSeries, preserving}, 4, false},
 		"filtering under pairs": {chain{hideFirstSeries, pairs}, 1, false},
-		"embedded":              {chain{embedded, preserving}, 5, false},
+		"scoped":                {chain{query.Scoped, preserving}, 5, false},
+		"deduplicated twice":    {chain{pairs, pairs}, 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, cluster := spreadEngine(t, store, 3, nil)
@@ -116,10 +116,10 @@ func TestCacheThroughWrappers(t *testing.T) {
 }
 
 // perSeriesPieces is a storage that streams each series as a separate piece.
-type perSeriesPieces struct{ *inShards }
+type perSeriesPieces struct{ *querytest.Store }
 
-func (s perSeriesPieces) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ string) ([]*model.Stream, error) {
-	sels, err := s.SelectAll(ctx, reqs)
+func (s perSeriesPieces) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
+	sels, err := model.SelectAll(ctx, s.Store, reqs)
 	var streams []*model.Stream
 	for _, sel := range sels {
 		streams = append(streams, &model.Stream{Pieces: len(sel.Series), Release: sel.Close,
@@ -138,11 +138,11 @@ func selectForms(ctx context.Context, r model.Reader) (shapes []string) {
 			shapes = append(shapes, shape())
 		}
 	}
-	sels, err := r.SelectAll(ctx, reqs)
+	sels, err := model.SelectAll(ctx, r, reqs)
 	report(err, func() string { return fmt.Sprint(len(sels[1].Series), " series") })
 	model.CloseAll(sels)
 
-	streams, err := model.SelectStreams(ctx, r, reqs, "")
+	streams, err := r.SelectStreams(ctx, reqs, model.StreamOptions{})
 	series := 0
 	if err == nil {
 		err = streams[1].Each(ctx, reqs[1], func(list []model.Series) { series += len(list) })
@@ -150,29 +150,27 @@ func selectForms(ctx context.Context, r model.Reader) (shapes []string) {
 	report(err, func() string { return fmt.Sprintf("%d in %d pieces", series, streams[1].Pieces) })
 	model.CloseStreams(streams)
 
-	sharded, err := model.SelectSharded(ctx, r, reqs)
-	report(err, func() string {
-		last := sharded[1].Shards[len(sharded[1].Shards)-1]
-		return fmt.Sprintf("%d up to shard %d at %d", sharded[1].Len(), last.Shard, last.Applied)
+	scanned := 0
+	err = r.Scan(ctx, reqs[1], func(model.Series) error {
+		scanned++
+		return nil
 	})
-	for _, sel := range sharded {
-		sel.Close()
-	}
+	report(err, func() string { return fmt.Sprint(scanned, " scanned") })
 	return shapes
 }
 
 func TestMiddlewareHandlesEverySelection(t *testing.T) {
 	store := querytest.New()
 	load(t, store, 5, 100)
-	inner := perSeriesPieces{&inShards{Store: store}}
+	inner := perSeriesPieces{store}
 	deny := mapSeries(true, func([]model.Series) ([]model.Series, error) { return nil, errors.New("denied") })
 	for name, c := range map[string]struct {
 		r    model.Reader
 		want []string
 	}{
-		"preserving": {preserving(inner), []string{"5 series", "5 in 5 pieces", "5 up to shard 1 at 7"}},
-		"plain":      {preserving(store), []string{"5 series", "5 in 1 pieces", "5 up to shard -1 at 0"}},
-		"filtering":  {hideFirstSeries(inner), []string{"4 series", "4 in 5 pieces", "4 up to shard -1 at 0"}},
+		"preserving": {preserving(inner), []string{"5 series", "5 in 5 pieces", "5 scanned"}},
+		"plain":      {preserving(store), []string{"5 series", "5 in 1 pieces", "5 scanned"}},
+		"filtering":  {hideFirstSeries(inner), []string{"4 series", "4 in 5 pieces", "4 scanned"}},
 		"failing":    {model.Wrap(inner, deny), []string{"denied", "denied", "denied"}},
 	} {
 		if got := selectForms(t.Context(), c.r); !slices.Equal(got, c.want) {

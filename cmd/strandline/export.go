@@ -86,7 +86,7 @@ func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err er
 		fmt.Fprintln(stderr, "note:", api.ExportWarning(before, f.format))
 	}
 	out := bufio.NewWriter(w)
-	reader := exportReader{db.Reader()}
+	reader := exportReader(db)
 	lines := api.ExportLines(ctx, reader, minT, maxT, [][]*labels.Matcher{match}, f.maxRows)
 	if f.format == "csv" {
 		lines = api.ExportCSV(ctx, reader, minT, maxT, [][]*labels.Matcher{match})
@@ -135,10 +135,10 @@ func requireStore(dir string) error {
 	return fmt.Errorf("--data: %s is not a Strandline data directory", dir)
 }
 
-// exportReader reads a data directory in pieces.
-type exportReader struct{ model.Reader }
-
-// SelectStreams implements model.StreamReader.
-func (r exportReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ string) ([]*model.Stream, error) {
-	return model.SelectStored(ctx, r.Reader, reqs)
+// exportReader returns a reader that divides large selections of r even if it has HA pairs, which changes their order.
+func exportReader(r model.Reader) model.Reader {
+	stored := func(ctx context.Context, reqs []*model.SelectRequest, _ model.SelectFunc) ([]*model.Stream, error) {
+		return model.SelectStored(ctx, r, reqs)
+	}
+	return model.Wrap(r, model.Middleware{Select: stored})
 }

@@ -64,7 +64,7 @@ func TestExportSelectsInPieces(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
 	all := []*model.SelectRequest{{MinT: math.MinInt64, MaxT: math.MaxInt64}}
-	streams, err := model.SelectStreams(t.Context(), exportReader{db.Reader()}, all, "")
+	streams, err := exportReader(db).SelectStreams(t.Context(), all, model.StreamOptions{})
 	require.NoError(t, err)
 	defer model.CloseStreams(streams)
 	require.Greater(t, streams[0].Pieces, 1)

@@ -38,7 +38,7 @@ func (g *gaps) Subscribe(ctx context.Context, req *model.FeedRequest) (model.Fee
 }
 
 // SelectAll implements model.Reader.
-func (g *gaps) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (g *gaps) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	if g.blind.Load() {
 		return nil, model.ErrUnavailable
 	}
@@ -46,7 +46,7 @@ func (g *gaps) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*m
 		g.reads.Add(1)
 		<-*wait
 	}
-	return g.Reader.SelectAll(ctx, reqs)
+	return g.Reader.SelectStreams(ctx, reqs, opts)
 }
 
 type gappyFeed struct {

@@ -59,8 +59,8 @@ func New(f model.Feeder, r model.Reader, q *query.Engine, o *Options) (*Hub, err
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	if placed, ok := model.As[model.Placed](r); ok && placed.PairLabel() != "" && !q.Options().KeepReplicas {
-		o.ReplicaLabel = cmp.Or(o.ReplicaLabel, placed.PairLabel()) // as query.New does
+	if label := r.Placement().PairLabel; label != "" && !q.Options().KeepReplicas {
+		o.ReplicaLabel = cmp.Or(o.ReplicaLabel, label) // as query.New does
 		r = query.NewPairReader(r, o.ReplicaLabel)
 	}
 	h := &Hub{requiresScope: q.Options().RequireScope}

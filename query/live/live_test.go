@@ -330,7 +330,7 @@ type slowStore struct {
 	once  chan time.Duration // what single answers take besides, in turn
 }
 
-func (s *slowStore) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (s *slowStore) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	var takes time.Duration
 	select {
 	case takes = <-s.once:
@@ -340,7 +340,7 @@ func (s *slowStore) SelectAll(ctx context.Context, reqs []*model.SelectRequest) 
 		takes += s.takes
 	}
 	s.clock.Advance(takes)
-	return s.Store.SelectAll(ctx, reqs)
+	return s.Store.SelectStreams(ctx, reqs, opts)
 }
 
 // slowDown makes the hub's queries take time.

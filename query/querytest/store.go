@@ -164,8 +164,8 @@ func (m *memSeries) has(req *model.SelectRequest) bool {
 	return false
 }
 
-// SelectAll implements model.Reader.
-func (s *Store) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+// SelectStreams implements model.Reader. Each stream has one piece.
+func (s *Store) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := make([]*model.Selection, len(reqs))
@@ -181,8 +181,19 @@ func (s *Store) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*
 		}}
 	}
 	s.mu.open += len(out)
-	return out, nil
+	return model.Streams(out, nil)
 }
+
+// Scan implements model.Reader.
+func (s *Store) Scan(ctx context.Context, req *model.SelectRequest, fn func(model.Series) error) error {
+	return model.ScanStreams(ctx, s, req, fn)
+}
+
+// Changes implements model.Reader. The changes are unknown.
+func (*Store) Changes(context.Context, *model.ChangesRequest) *model.Changes { return nil }
+
+// Placement implements model.Reader.
+func (*Store) Placement() model.Placement { return model.Placement{} }
 
 // LabelNames implements model.Reader.
 func (s *Store) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {

@@ -164,7 +164,7 @@ type stuck struct {
 	left    chan error
 }
 
-func (s *stuck) SelectAll(ctx context.Context, _ []*model.SelectRequest) ([]*model.Selection, error) {
+func (s *stuck) SelectStreams(ctx context.Context, _ []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	s.entered <- struct{}{}
 	<-ctx.Done()
 	s.left <- context.Cause(ctx)

@@ -36,7 +36,7 @@ func ExportCSV(ctx context.Context, r model.Reader, minT, maxT int64, selectors 
 
 // exportCSV reads the series twice from one snapshot, because the header needs all label names.
 func exportCSV(ctx context.Context, r model.Reader, reqs []*model.SelectRequest, selectors [][]*labels.Matcher, write func([]byte) error) error {
-	streams, err := model.SelectStreams(ctx, r, reqs, "")
+	streams, err := r.SelectStreams(ctx, reqs, model.StreamOptions{})
 	if err != nil {
 		return err
 	}

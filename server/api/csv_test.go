@@ -17,12 +17,11 @@ import (
 // onePerPiece is a reader that returns one series at a time, and cannot hold them all.
 type onePerPiece struct{ model.Reader }
 
-func (onePerPiece) SelectAll(context.Context, []*model.SelectRequest) ([]*model.Selection, error) {
-	return nil, errors.New("the whole selection does not fit")
-}
-
-func (r onePerPiece) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ string) ([]*model.Stream, error) {
-	sels, err := r.Reader.SelectAll(ctx, reqs)
+func (r onePerPiece) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
+	if opts.Whole {
+		return nil, errors.New("the whole selection does not fit")
+	}
+	sels, err := model.SelectAll(ctx, r.Reader, reqs)
 	var streams []*model.Stream
 	for _, sel := range sels {
 		piece := func(_ context.Context, i int) ([]model.Series, error) { return sel.Series[i : i+1], nil }

@@ -163,7 +163,7 @@ func CountDeletion(ctx context.Context, r model.Reader, d *Deletion) (*Deleted, 
 		if err != nil {
 			return nil, err
 		}
-		err = model.Scan(ctx, r, req, func(s model.Series) (err error) {
+		err = r.Scan(ctx, req, func(s model.Series) (err error) {
 			if listed(d.Selectors[:i], s.Labels()) {
 				return nil
 			}
@@ -207,7 +207,7 @@ func selectsExtremeTimes(ctx context.Context, r model.Reader, req *model.SelectR
 			continue
 		}
 		part := &model.SelectRequest{MinT: outside.MinT, MaxT: outside.MaxT, Matchers: req.Matchers}
-		err := model.Scan(ctx, r, part, func(model.Series) error {
+		err := r.Scan(ctx, part, func(model.Series) error {
 			found = true
 			return nil
 		})

@@ -67,7 +67,7 @@ func (a *API) removesOtherEstimates(ctx context.Context, d *Deletion, interval m
 	cols := model.Columns{Context: ctx}
 	memory := budget.Meter{Read: budget.Of(ctx)}
 	for _, req := range selectRequests(interval.MinT, interval.MaxT, d.Selectors) {
-		err := model.Scan(ctx, a.r, req, func(s model.Series) error {
+		err := a.r.Scan(ctx, req, func(s model.Series) error {
 			if found {
 				return nil
 			}

@@ -345,7 +345,7 @@ func (e *encoder) exemplars(list []model.SeriesExemplars) error {
 		ex := list[i].Exemplars
 		err := e.list(len(ex), func(j int) error {
 			e.raw(`{"labels":`)
-			e.labels(model.UnsortedKeyLabels(ex[j].Labels))
+			e.labels(model.KeyLabels(ex[j].Labels))
 			e.raw(`,"value":`)
 			e.float(ex[j].Value)
 			e.raw(`,"timestamp":`)

@@ -46,11 +46,11 @@ func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	a.warnIfDownsampled(f, millis(start), format)
 	if format == "csv" {
 		return a.streamCompressible(ctx, nil, f.rc, csvType+"; charset=utf-8", func(ctx context.Context) producer {
-			return batched(producerOf(ExportCSV(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets)))
+			return batched(producerOf(ExportCSV(ctx, query.Metered(unionReader(a.r)), millis(start), millis(end), sets)))
 		})
 	}
 	return a.streamCompressible(ctx, nil, f.rc, linesType, func(ctx context.Context) producer {
-		e := newExporter(query.Metered(unionReader{a.r}), maxRows)
+		e := newExporter(query.Metered(unionReader(a.r)), maxRows)
 		e.line = new([]byte)
 		return batched(exportLines(ctx, e, millis(start), millis(end), sets))
 	})

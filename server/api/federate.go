@@ -94,7 +94,7 @@ func (a *API) newestOf(ctx context.Context, sets [][]*labels.Matcher) ([]latest,
 	defer filter.close()
 	var list []latest
 	cols, memory := model.Columns{Context: ctx}, budget.Meter{Read: budget.Of(ctx)}
-	err := eachSeries(ctx, query.Metered(unionReader{a.r}), reqs, filter, func(_ int, s model.Series, ls labels.Labels) error {
+	err := eachSeries(ctx, query.Metered(unionReader(a.r)), reqs, filter, func(_ int, s model.Series, ls labels.Labels) error {
 		cols.Reset()
 		if err := cmp.Or(context.Cause(ctx), s.Read(&cols)); err != nil {
 			return err

@@ -74,14 +74,14 @@ func mustPost(t *testing.T, body []byte) *http.Request {
 // failing is a storage that breaks after its first series.
 type failing struct{ model.Reader }
 
-func (s failing) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	sels, err := s.Reader.SelectAll(ctx, reqs)
+func (s failing) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
+	sels, err := model.SelectAll(ctx, s.Reader, reqs)
 	for _, sel := range sels {
 		for i := range sel.Series[min(1, len(sel.Series)):] {
 			sel.Series[i+1] = broken{sel.Series[i+1]}
 		}
 	}
-	return sels, err
+	return model.Streams(sels, err)
 }
 
 type broken struct{ model.Series }
@@ -150,7 +150,7 @@ func TestRemoteReadSplitsLongSeriesIntoFrames(t *testing.T) {
 		_, err = frames.Write(msg)
 		require.NoError(t, err)
 	}
-	err := query.NewQueryable(store, nil).Each(t.Context(), 0, 1<<40, nil, func(s storage.Series) error {
+	err := query.NewQueryable(store).Each(t.Context(), 0, 1<<40, nil, func(s storage.Series) error {
 		frame, size := &prompb.ChunkedSeries{Labels: prompb.FromLabels(s.Labels(), nil)}, 0
 		for it := storage.NewSeriesToChunkEncoder(s).Iterator(nil); it.Next(); {
 			if size >= 1<<20 {

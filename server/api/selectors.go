@@ -55,7 +55,7 @@ func (f *seriesFilter) close() {
 // eachSeries calls fn for the series that pass the filter, with the index of their request, and stops
 // each request at its Limit. A large selection is in memory one piece at a time.
 func eachSeries(ctx context.Context, r model.Reader, reqs []*model.SelectRequest, filter *seriesFilter, fn func(int, model.Series, labels.Labels) error) error {
-	streams, err := model.SelectStreams(ctx, r, reqs, "")
+	streams, err := r.SelectStreams(ctx, reqs, model.StreamOptions{})
 	if err != nil {
 		return err
 	}
@@ -99,29 +99,25 @@ func eachLabels(ctx context.Context, r model.Reader, reqs []*model.SelectRequest
 	return nil
 }
 
-// unionReader is a reader whose SelectAll returns each series only for the first request that
-// selects it, so that memory does not grow with the number of overlapping selectors. All requests
-// must have the same time range.
-type unionReader struct{ model.Reader }
-
-// SelectStreams implements model.StreamReader. The streams of up to selectorBatch requests can overlap.
-func (r unionReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
-	if len(reqs) <= selectorBatch {
-		return model.SelectStreams(ctx, r.Reader, reqs, together)
+// unionReader returns a reader whose memory does not grow with the number of overlapping selectors. All requests of a
+// call must have the same time range. The streams of up to selectorBatch requests can overlap.
+func unionReader(r model.Reader) model.Reader {
+	union := func(ctx context.Context, reqs []*model.SelectRequest, next model.SelectFunc) ([]*model.Stream, error) {
+		if len(reqs) <= selectorBatch {
+			return next(ctx, reqs)
+		}
+		return model.Streams(selectDistinct(ctx, r, reqs))
 	}
-	return model.Streams(r.SelectAll(ctx, reqs))
+	return model.Wrap(r, model.Middleware{Select: union})
 }
 
-// SelectAll implements model.Reader.
-func (r unionReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	if len(reqs) < 2 {
-		return r.Reader.SelectAll(ctx, reqs)
-	}
+// selectDistinct is like model.SelectAll, but returns each series only for the first request that selects it.
+func selectDistinct(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Selection, error) {
 	var out []*model.Selection
 	filter := newSeriesFilter(ctx, len(reqs))
 	defer filter.close()
 	for batch := range slices.Chunk(reqs, selectorBatch) {
-		sels, err := r.Reader.SelectAll(ctx, batch)
+		sels, err := model.SelectAll(ctx, r, batch)
 		for _, sel := range sels {
 			distinct := &model.Selection{Release: sel.Close}
 			for i := 0; i < len(sel.Series) && err == nil; i++ {

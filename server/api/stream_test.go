@@ -172,9 +172,9 @@ type recorder struct {
 	selects, exemplars []*model.SelectRequest
 }
 
-func (r *recorder) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (r *recorder) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	r.selects = append(r.selects, reqs...)
-	return r.Reader.SelectAll(ctx, reqs)
+	return r.Reader.SelectStreams(ctx, reqs, opts)
 }
 
 func (r *recorder) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {

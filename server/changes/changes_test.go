@@ -354,12 +354,12 @@ func (s downsampled) Read(dst *model.Columns) error {
 
 type downsampledDataset struct{ *dataset }
 
-func (d downsampledDataset) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	all, err := d.dataset.SelectAll(ctx, reqs)
+func (d downsampledDataset) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
+	all, err := model.SelectAll(ctx, d.dataset, reqs)
 	for i, s := range all[0].Series {
 		all[0].Series[i] = downsampled{s}
 	}
-	return all, err
+	return model.Streams(all, err)
 }
 
 func TestWarnings(t *testing.T) {

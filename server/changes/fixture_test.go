@@ -150,7 +150,7 @@ func (d *dataset) LabelValues(_ context.Context, name string, req *model.SelectR
 }
 
 // SelectAll implements model.Reader for one request.
-func (d *dataset) SelectAll(_ context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (d *dataset) SelectStreams(_ context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	var list []model.Series
 	for _, s := range d.series {
 		if labels.Selector(reqs[0].Matchers).Matches(s.labels) {
@@ -158,7 +158,7 @@ func (d *dataset) SelectAll(_ context.Context, reqs []*model.SelectRequest) ([]*
 		}
 	}
 	slices.SortFunc(list, func(a, b model.Series) int { return labels.Compare(a.Labels(), b.Labels()) })
-	return []*model.Selection{{Series: list}}, nil
+	return model.Streams([]*model.Selection{{Series: list}}, nil)
 }
 
 type selectedSeries struct {

@@ -29,7 +29,7 @@ func hasHistory(firstStep int) bool { return firstStep <= baselineSteps-minBasel
 func (s *search) probeHistory(ctx context.Context, r model.Reader) error {
 	g := s.grid
 	req := &model.SelectRequest{MinT: g.start, MaxT: g.baselineEnd() - 1, Matchers: allSeries(), Limit: maxProbedSeries}
-	streams, err := model.SelectStreams(ctx, r, []*model.SelectRequest{req}, "")
+	streams, err := r.SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (s *search) scan(ctx context.Context, r model.Reader, matchers []*labels.Ma
 	defer s.loaders.close()
 	loaded := make([]loadedSeries, batchSize)
 	req := &model.SelectRequest{MinT: s.grid.start, MaxT: s.grid.end() - 1, Matchers: matchers, MaxSeries: maxSeries}
-	streams, err := model.SelectStreams(ctx, r, []*model.SelectRequest{req}, "")
+	streams, err := r.SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 	if err != nil {
 		return err
 	}

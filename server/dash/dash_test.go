@@ -340,7 +340,7 @@ func TestCache(t *testing.T) {
 // stuck is a storage whose SelectAll ends only with its context.
 type stuck struct{ *querytest.Store }
 
-func (stuck) SelectAll(ctx context.Context, _ []*model.SelectRequest) ([]*model.Selection, error) {
+func (stuck) SelectStreams(ctx context.Context, _ []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
@@ -412,9 +412,9 @@ type seenReader struct {
 
 type syncedKey struct{}
 
-func (r *seenReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (r *seenReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	r.seen = ctx.Value(syncedKey{})
-	return r.Reader.SelectAll(ctx, reqs)
+	return r.Reader.SelectStreams(ctx, reqs, opts)
 }
 
 // TestSynced: what Fresh has synced is what is read, whether the answer is kept or not.

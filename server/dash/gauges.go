@@ -160,7 +160,7 @@ func (g *gauges) addBatch(ctx context.Context) error {
 // read adds the series after one time and until another.
 func (g *gauges) read(ctx context.Context, from, to int64) error {
 	req := &model.SelectRequest{MinT: from + 1, MaxT: to, Matchers: g.selector.LabelMatchers, MaxSeries: g.maxSeries}
-	streams, err := model.SelectStreams(ctx, g.reader, []*model.SelectRequest{req}, "")
+	streams, err := g.reader.SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 	if err != nil {
 		return err
 	}

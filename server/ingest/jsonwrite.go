@@ -155,7 +155,7 @@ func (s *lineSplitter) next(rows int) ([]byte, error) {
 	}
 	for ; rows > 0 && size < maxLineBlobs && len(s.exemplars) > 0; rows, s.exemplars = rows-1, s.exemplars[1:] {
 		e := &s.exemplars[0]
-		line.Exemplars = append(line.Exemplars, jsonExemplar{model.UnsortedKeyLabels(e.Labels).Map(), jsonValue(e.Value), &e.T})
+		line.Exemplars = append(line.Exemplars, jsonExemplar{model.KeyLabels(e.Labels).Map(), jsonValue(e.Value), &e.T})
 		size += costExemplar + len(e.Labels)
 	}
 	if line.isPlain() {

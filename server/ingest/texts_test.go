@@ -104,7 +104,7 @@ func TestExemplarWithEmptyLabel(t *testing.T) {
 	if err := decodeBody(d, protocolV1, raw); err != nil {
 		t.Fatal(err)
 	}
-	if got := model.UnsortedKeyLabels(d.batch.Exemplars[0].Labels).String(); got != `{trace="1"}` {
+	if got := model.KeyLabels(d.batch.Exemplars[0].Labels).String(); got != `{trace="1"}` {
 		t.Errorf("got %s", got)
 	}
 }

@@ -62,7 +62,7 @@ func matchesAny(selectors [][]*labels.Matcher, key []byte) bool {
 	if key == nil {
 		return false
 	}
-	ls := model.UnsortedKeyLabels(key)
+	ls := model.KeyLabels(key)
 	return slices.ContainsFunc(selectors, func(ms []*labels.Matcher) bool { return labels.Selector(ms).Matches(ls) })
 }
 

@@ -93,7 +93,7 @@ func (s *Service) store(ctx context.Context, slots []int64) (skipped, err error)
 			res, err := s.append(ctx, b)
 			if len(res.Rejected) > 0 {
 				first := res.Rejected[0]
-				rejected = fmt.Errorf("series %.300s: %w", model.UnsortedKeyLabels(b.Series[first.Series].Key), first.Err)
+				rejected = fmt.Errorf("series %.300s: %w", model.KeyLabels(b.Series[first.Series].Key), first.Err)
 			}
 			return err
 		})

@@ -144,7 +144,7 @@ func (m keyMapper) isWithin(g *group, within *scope.Scope) bool {
 		if key == nil {
 			key = g.series[i].key
 		}
-		if !within.Matches(model.UnsortedKeyLabels(key)) {
+		if !within.Matches(model.KeyLabels(key)) {
 			return false
 		}
 	}

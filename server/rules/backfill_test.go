@@ -172,7 +172,7 @@ func (h *history) backfill(req BackfillRequest) Backfill {
 
 // recorded returns the samples of the rules in a time range. Their names contain a colon.
 func (h *history) recorded(start, end time.Time) []string {
-	return slices.DeleteFunc(dump(h.t, query.NewQueryable(h.data, &query.Limits{})), func(line string) bool {
+	return slices.DeleteFunc(dump(h.t, query.NewQueryable(h.data)), func(line string) bool {
 		var t int64
 		series, sample, _ := strings.Cut(line, "} ")
 		_, err := fmt.Sscan(sample, &t)

@@ -190,12 +190,12 @@ type widestSelection struct {
 	series atomic.Int64
 }
 
-func (w *widestSelection) SelectAll(ctx context.Context, requests []*model.SelectRequest) ([]*model.Selection, error) {
-	selections, err := w.Reader.SelectAll(ctx, requests)
+func (w *widestSelection) SelectStreams(ctx context.Context, requests []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
+	selections, err := model.SelectAll(ctx, w.Reader, requests)
 	for _, s := range selections {
 		w.series.Store(max(w.series.Load(), int64(len(s.Series))))
 	}
-	return selections, err
+	return model.Streams(selections, err)
 }
 
 func TestBackfillDoesNotSelectResultsOfManyNamesakes(t *testing.T) {

@@ -57,7 +57,7 @@ type slowHistory struct {
 	outcome chan error
 }
 
-func (r slowHistory) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (r slowHistory) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	req := reqs[0]
 	if req.MaxT > noon.Add(time.Hour).UnixMilli() && req.MinT < noon.Add(-24*time.Hour).UnixMilli() {
 		r.started <- struct{}{}
@@ -70,7 +70,7 @@ func (r slowHistory) SelectAll(ctx context.Context, reqs []*model.SelectRequest)
 			return nil, ctx.Err()
 		}
 	}
-	return r.Reader.SelectAll(ctx, reqs)
+	return r.Reader.SelectStreams(ctx, reqs, opts)
 }
 
 // skippingClock can end every wait of up to five seconds immediately.

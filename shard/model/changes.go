@@ -1,21 +1,5 @@
 package model
 
-import "context"
-
-// ChangesReader is a Reader that reports which time ranges have changed, so that a cache can
-// determine which of its results are still valid. ChangesOf works with any Reader. To wrap a
-// ChangesReader, use Wrap.
-type ChangesReader interface {
-	Reader
-	// Changes returns the changes since a revision that are visible to reads with ctx. It returns
-	// nil if they are unknown, for example because a node is unreachable. It is cheap and safe for
-	// concurrent use.
-	//
-	// A read returns data that is at least as recent as its start. A result is therefore valid for
-	// a revision obtained before the read, and remains valid until the data that it read changes.
-	Changes(ctx context.Context, req *ChangesRequest) *Changes
-}
-
 // ChangesRequest specifies which changes to report.
 type ChangesRequest struct {
 	Since  Revision  // nil: report everything as changed
@@ -52,11 +36,3 @@ func (r Revision) Since(x Revision) bool {
 
 // TimeRange is a range of time, both ends inclusive, in milliseconds.
 type TimeRange struct{ MinT, MaxT int64 }
-
-// ChangesOf returns the changes of r, or nil if r cannot report them.
-func ChangesOf(ctx context.Context, r Reader, req *ChangesRequest) *Changes {
-	if c, ok := As[ChangesReader](r); ok {
-		return c.Changes(ctx, req)
-	}
-	return nil
-}

@@ -6,21 +6,16 @@
 //   - the errors that callers can match with errors.Is and errors.As
 //   - the request ID in a context ([RequestOf])
 //
-// # Optional interfaces
+// # Readers
 //
-// A Reader may implement optional interfaces. Queries return correct results without them, but need
-// more time or memory. Access them with these functions instead of type assertions:
+// Every [Reader] has all methods, so a client needs no type assertions and no fallbacks. A Reader that cannot support the
+// query cache or push-down returns nil from Changes and the zero value from Placement. [SelectAll], [Select] and
+// [SelectStored] are functions on top of Reader.SelectStreams.
 //
-//	Interface       Enables                               Function
-//	StreamReader    large selections in bounded memory    SelectStreams
-//	ShardedReader   selections without a global sort      SelectSharded
-//	ChangesReader   the query cache                       ChangesOf
-//	Scatterer       aggregation push-down                 As
-//	Placed          push-down for HA pairs                As
-//
-// To add behaviour to a Reader, use [Wrap], which handles all five. A struct that embeds the Reader
-// interface is also correct, but hides all five. Do not embed a concrete reader type: the promoted
-// methods would bypass the methods that you override.
+// To add behaviour to a Reader, use [Wrap]. Do not embed a Reader, or a type that implements it, in order to override
+// some of its methods: the promoted methods would return the series that the others hide. A Reader that Wrap cannot
+// express holds its source in a named field, so that it stops compiling when the interface gains a method.
+// TestNoTypeEmbedsReader enforces this in the whole module.
 //
 // # Dependencies and concurrency
 //

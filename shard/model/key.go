@@ -250,16 +250,12 @@ func looseField(b []byte, tag byte) (field, rest []byte, ok bool) {
 	return b[1+w : 1+w+int(n)], b[1+w+int(n):], true
 }
 
-// KeyLabels decodes a canonical key into labels that do not alias it. Names and values of 16 MiB or
+// KeyLabels decodes a key, whose labels may be in any order, into labels that do not alias it. Names and values of 16 MiB or
 // more, which older data may contain, are truncated; see labelText.
 func KeyLabels(key []byte) labels.Labels { return LabelsOf(string(key)) }
 
 // LabelsOf is like KeyLabels, but the labels may retain the key's memory.
 func LabelsOf(key string) labels.Labels { return NewKeyCursor(KeyBytes(key)).Labels() }
-
-// UnsortedKeyLabels is like KeyLabels, for a key whose labels are in any order, such as an
-// exemplar's.
-func UnsortedKeyLabels(key []byte) labels.Labels { return KeyLabels(key) }
 
 // KeyBytes converts a key to a byte slice without copying. The result must not be modified.
 func KeyBytes(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }

@@ -16,7 +16,7 @@ func MergeSelections(sels []*Selection) *Selection {
 	if sources < 2 {
 		return out
 	}
-	keyed := out.Sharded().Shards[0].Series
+	keyed := keyed(all)
 	out.Series = make([]Series, 0, len(all))
 	var previous []byte
 	for i, at := range Order(keyed) {
@@ -79,18 +79,28 @@ func (u *streamUnion) piece(ctx context.Context, i int) ([]Series, error) {
 		for k := range u.cursors {
 			c, part := &u.cursors[k], &Selection{}
 			var later []Series
-			for _, s := range c.rest {
-				if first == nil || c == first || CompareKeys(u.position(s), first.end) <= 0 {
-					part.Series = append(part.Series, s)
-				} else {
-					later = append(later, s)
-				}
+			if first == nil || c == first {
+				part.Series = c.rest
+			} else {
+				part.Series, later = u.split(c.rest, first.end)
 			}
 			parts[k], c.rest, c.loaded = part, later, c != first
 		}
 		u.last = MergeSelections(parts).Series
 	}
 	return u.last, nil
+}
+
+// split separates the series whose position is at most end from the later ones.
+func (u *streamUnion) split(list []Series, end []byte) (upTo, later []Series) {
+	for _, s := range list {
+		if CompareKeys(u.position(s), end) <= 0 {
+			upTo = append(upTo, s)
+		} else {
+			later = append(later, s)
+		}
+	}
+	return upTo, later
 }
 
 // load returns the cursor whose piece ends first, among those with further pieces, or nil if there is none.

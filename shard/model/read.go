@@ -9,17 +9,22 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 )
 
-// Reader is the read contract between the storage and whoever queries it. All
-// methods are safe for concurrent use and stop early when ctx ends.
+// Reader is the read contract between the storage and its clients. Any goroutine may call any method, concurrently
+// with others. A method stops early when ctx ends. To add behaviour to a Reader, use [Wrap] instead of embedding it.
 //
-// The storage charges the read in ctx (see package budget) for a selection until it is closed, and for
+// The storage charges the read in ctx (see package budget) for a stream until it is closed, and for
 // label names, label values and exemplars until the read is closed. To release those earlier, call
 // the method with a budget.Part.
 type Reader interface {
-	// SelectAll returns, for each request, the series that match and may have samples in
-	// the range, sorted by labels. What lies in one shard is seen by all of them at one
-	// instant. The caller closes the selections when it has read them.
-	SelectAll(ctx context.Context, reqs []*SelectRequest) ([]*Selection, error)
+	// SelectStreams returns, for each request, the series that match and may have samples in the range. All streams
+	// see a shard at the same instant. The caller must close them; after an error, none is open. See also [SelectAll].
+	SelectStreams(ctx context.Context, reqs []*SelectRequest, opts StreamOptions) ([]*Stream, error)
+	// Scan calls fn once for each series that SelectStreams would return, and stops at the first error. The calls are
+	// sequential and in no particular order, and a series is valid only until fn returns. Each shard may be read from
+	// its own snapshot. The request must not set MaxSeries or Limit. Scan needs the least memory, so background and
+	// administrative work should use it unless it requires an order or one snapshot of all shards.
+	Scan(ctx context.Context, req *SelectRequest, fn func(Series) error) error
+
 	// LabelNames returns the sorted label names of the matching series.
 	LabelNames(ctx context.Context, req *SelectRequest) ([]string, error)
 	// LabelValues returns the sorted values of one label among the matching series.
@@ -28,11 +33,42 @@ type Reader interface {
 	Exemplars(ctx context.Context, req *SelectRequest) ([]SeriesExemplars, error)
 	// Metadata returns what is known of the metric, or of all metrics when metric is "". See also metaowner.Of.
 	Metadata(ctx context.Context, metric string) ([]Metadata, error)
+
+	// Changes returns the changes since a revision that are visible to reads with ctx, so that a cache can determine
+	// which of its results are still valid. It is cheap. It returns nil if the changes are unknown, for example because
+	// a node is unreachable, and a cache must then neither serve nor store results.
+	//
+	// A read returns data that is at least as recent as its start. A result is therefore valid for
+	// a revision obtained before the read, and remains valid until the data that it read changes.
+	Changes(ctx context.Context, req *ChangesRequest) *Changes
+	// Placement describes where the series are stored. The result does not change, so a client may retain it.
+	// The zero value is correct for any Reader.
+	Placement() Placement
+}
+
+// SelectAll returns the series of each request in one list that is sorted by labels. It ignores SelectRequest.Limit.
+// The caller must close the selections.
+func SelectAll(ctx context.Context, r Reader, reqs []*SelectRequest) ([]*Selection, error) {
+	streams, err := r.SelectStreams(ctx, reqs, StreamOptions{Whole: true})
+	if err != nil {
+		return nil, err
+	}
+
+	out := make([]*Selection, len(streams))
+	for k, s := range streams {
+		series, err := s.collect(ctx, reqs[k])
+		if err != nil {
+			CloseStreams(streams)
+			return nil, err
+		}
+		out[k] = &Selection{Series: series, Release: s.Release}
+	}
+	return out, nil
 }
 
 // Select is SelectAll for one request.
 func Select(ctx context.Context, r Reader, req *SelectRequest) (*Selection, error) {
-	all, err := r.SelectAll(ctx, []*SelectRequest{req})
+	all, err := SelectAll(ctx, r, []*SelectRequest{req})
 	if err != nil {
 		return nil, err
 	}
@@ -55,10 +91,10 @@ type SelectRequest struct {
 	Matchers []*labels.Matcher
 	// MaxSeries is the most series the answer may have; more is a *LimitError. 0: no limit.
 	MaxSeries int
-	// Limit, if positive, allows StreamReader.SelectStreams to omit all series after the first Limit.
-	// Series that differ only in the label called together count as one. The result may have more
-	// series, with gaps between them, so the caller must use only the first Limit. All other methods
-	// ignore it.
+	// Limit, if positive, allows Reader.SelectStreams to omit all series after the first Limit, unless
+	// StreamOptions.Whole is set. Series that differ only in the label StreamOptions.Together count as one.
+	// The result may have more series, with gaps between them, so the caller must use only the first Limit.
+	// All other methods ignore it.
 	Limit int
 	// LabelLimit, if positive, allows Reader.LabelNames and Reader.LabelValues to omit any name or value
 	// after the first LabelLimit. The caller must use only that many. All other methods ignore it.
@@ -70,7 +106,7 @@ type SelectRequest struct {
 	// series after it has closed the selection. The storage may then reuse their memory and their order.
 	Repeated bool
 	// Merged reports that the caller holds a piece of this stream together with pieces of all other shards. A
-	// StreamReader of only some shards then makes its pieces proportionally smaller.
+	// Reader of only some shards then makes its pieces proportionally smaller.
 	Merged bool
 }
 

@@ -7,16 +7,15 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 )
 
-// StreamReader is a Reader that returns a large selection in pieces, so that an aggregation does not
-// hold all series in memory. The function SelectStreams works with any Reader. To wrap a
-// StreamReader, use Wrap.
-type StreamReader interface {
-	Reader
-	// SelectStreams is like SelectAll, but returns streams. Series that differ only in the label
-	// called together are in the same piece, and pieces are ordered by the remaining labels. This
-	// does not apply if together is "" or if the request has a matcher on that label. The caller
-	// must close the streams.
-	SelectStreams(ctx context.Context, reqs []*SelectRequest, together string) ([]*Stream, error)
+// StreamOptions specify how Reader.SelectStreams divides its selections into pieces. The zero value divides the
+// large ones, so that an aggregation does not hold all series in memory.
+type StreamOptions struct {
+	// Whole requests one piece per stream, because the caller holds all series anyway. It overrides Together and
+	// SelectRequest.Limit. A Middleware may still return several pieces.
+	Whole bool
+	// Together is a label name or "". Series that differ only in that label are in the same piece, and pieces
+	// are ordered by the remaining labels. This does not apply to a request that has a matcher on the label.
+	Together string
 }
 
 // Stream is a Selection that is read in pieces (batches of series), all from the same snapshot. It
@@ -30,7 +29,7 @@ type Stream struct {
 	// MaxSeries on their total, as Each does. Only the latest piece is charged to the memory budget,
 	// unless ctx is from KeepPieces.
 	Piece func(ctx context.Context, i int) ([]Series, error)
-	// Labelled reports that a series may have the label called together. In a stream of one piece, it
+	// Labelled reports that a series may have the label StreamOptions.Together. In a stream of one piece, it
 	// may be false even then.
 	Labelled bool
 	// Unlabelled reports that no series has that label. It may be false even then.
@@ -108,23 +107,45 @@ func (s *Stream) Map(fn func([]Series) ([]Series, error)) {
 	}
 }
 
-// SelectStreams returns streams if the reader is a StreamReader, and falls back to SelectAll
-// otherwise.
-func SelectStreams(ctx context.Context, r Reader, reqs []*SelectRequest, together string) ([]*Stream, error) {
-	if s, ok := r.(StreamReader); ok {
-		return s.SelectStreams(ctx, reqs, together)
+// collect returns the series of all pieces of the stream, which must be the result of req.
+func (s *Stream) collect(ctx context.Context, req *SelectRequest) (all []Series, _ error) {
+	if s.Pieces > 1 {
+		ctx = KeepPieces(ctx)
 	}
-	return Streams(r.SelectAll(ctx, reqs))
+	err := s.Each(ctx, req, func(list []Series) {
+		if s.Pieces > 1 {
+			list = append(all, list...)
+		}
+		all = list
+	})
+	return all, err
 }
 
-// SelectStored is SelectStreams for a caller that does not depend on the order of the pieces. It keeps the HA pairs of a
-// Placed reader together, because a selection of deduplicated data cannot be divided otherwise.
-func SelectStored(ctx context.Context, r Reader, reqs []*SelectRequest) ([]*Stream, error) {
-	together := ""
-	if placed, ok := As[Placed](r); ok {
-		together = placed.PairLabel()
+// ScanStreams implements Reader.Scan with r.SelectStreams, for a Reader that has no cheaper way to scan.
+func ScanStreams(ctx context.Context, r Reader, req *SelectRequest, fn func(Series) error) error {
+	streams, err := r.SelectStreams(ctx, []*SelectRequest{req}, StreamOptions{})
+	if err != nil {
+		return err
 	}
-	return SelectStreams(ctx, r, reqs, together)
+	defer CloseStreams(streams)
+
+	return streams[0].EachPiece(ctx, req, func(list []Series) error {
+		for _, s := range list {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if err := fn(s); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// SelectStored is Reader.SelectStreams for a caller that does not depend on the order of the pieces. It keeps the HA pairs
+// of Placement.PairLabel together, because a selection of deduplicated data cannot be divided otherwise.
+func SelectStored(ctx context.Context, r Reader, reqs []*SelectRequest) ([]*Stream, error) {
+	return r.SelectStreams(ctx, reqs, StreamOptions{Together: r.Placement().PairLabel})
 }
 
 // Streams converts each selection that SelectAll returns into a stream of one piece.

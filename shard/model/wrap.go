@@ -10,9 +10,8 @@ type SelectFunc func(ctx context.Context, reqs []*SelectRequest) ([]*Stream, err
 
 // Middleware adds behaviour to the selections of a Reader. See Wrap.
 type Middleware struct {
-	// Select handles every call of SelectAll, SelectStreams and SelectSharded, and calls next to read
-	// from the wrapped Reader. It must be safe for concurrent use, and must not reorder series. They are
-	// sorted by labels except in a call of SelectSharded, where each shard is one piece. If Select
+	// Select handles every call of SelectStreams and Scan, and calls next to read from the wrapped Reader.
+	// It must be safe for concurrent use, and must keep the series sorted by labels. If Select
 	// fails after next has succeeded, it must close the streams.
 	// If Select is nil, selections are passed through.
 	Select func(ctx context.Context, reqs []*SelectRequest, next SelectFunc) ([]*Stream, error)
@@ -26,9 +25,7 @@ type Middleware struct {
 	PreservesData bool
 }
 
-// Wrap returns a Reader that reads from r through m. Use it instead of implementing the optional
-// interfaces of a Reader by hand: no way of selecting series bypasses m.Select, and the result keeps
-// every capability of r that m allows. Use As to access these capabilities.
+// Wrap returns a Reader that reads from r through m. No way of selecting series bypasses m.Select.
 //
 // LabelNames, LabelValues, Exemplars and Metadata are passed to r unchanged.
 func Wrap(r Reader, m Middleware) Reader {
@@ -37,125 +34,75 @@ func Wrap(r Reader, m Middleware) Reader {
 			return next(ctx, reqs)
 		}
 	}
-	return &wrapper{r, m}
+	return &wrapper{inner: r, m: m}
 }
 
-// As returns the outermost Reader of type T, starting with r. It looks through readers that Wrap
-// returned for a Middleware with PreservesData, and through no others. Use it instead of a type
-// assertion to check for ChangesReader, Scatterer or Placed.
-func As[T Reader](r Reader) (T, bool) {
-	for {
-		t, found := r.(T)
-		w, wrapped := r.(*wrapper)
-		if found || !wrapped || !w.m.PreservesData {
-			return t, found
-		}
-		r = w.Reader
-	}
-}
-
-// wrapper converts each form of selection to streams for its Middleware, and back.
 type wrapper struct {
-	Reader
-	m Middleware
+	inner Reader
+	m     Middleware
 }
 
-var (
-	_ StreamReader  = (*wrapper)(nil)
-	_ ShardedReader = (*wrapper)(nil)
-)
-
-// SelectStreams implements StreamReader.
-func (w *wrapper) SelectStreams(ctx context.Context, reqs []*SelectRequest, together string) ([]*Stream, error) {
+// SelectStreams implements Reader.
+func (w *wrapper) SelectStreams(ctx context.Context, reqs []*SelectRequest, opts StreamOptions) ([]*Stream, error) {
 	return w.m.Select(ctx, reqs, func(ctx context.Context, reqs []*SelectRequest) ([]*Stream, error) {
-		if !w.m.PreservesData { // it may drop some of the first series
-			reqs = slices.Clone(reqs)
-			for i, req := range reqs {
-				reqs[i] = new(*req)
-				reqs[i].Limit = 0
-			}
+		if !w.m.PreservesData { // The middleware may drop some of the first series, and then needs later ones.
+			reqs = withoutLimits(reqs)
 		}
-		return SelectStreams(ctx, w.Reader, reqs, together)
+		return w.inner.SelectStreams(ctx, reqs, opts)
 	})
 }
 
-// SelectAll implements Reader.
-func (w *wrapper) SelectAll(ctx context.Context, reqs []*SelectRequest) ([]*Selection, error) {
-	streams, err := w.m.Select(ctx, reqs, func(ctx context.Context, reqs []*SelectRequest) ([]*Stream, error) {
-		return Streams(w.Reader.SelectAll(ctx, reqs))
-	})
-	if err != nil {
-		return nil, err
+// withoutLimits returns requests whose Limit is 0. It does not modify reqs.
+func withoutLimits(reqs []*SelectRequest) []*SelectRequest {
+	if !slices.ContainsFunc(reqs, func(req *SelectRequest) bool { return req.Limit != 0 }) {
+		return reqs
 	}
-	out := make([]*Selection, len(streams))
-	for k, s := range streams {
-		sel := &Selection{Release: s.Close}
-		err := s.Each(KeepPieces(ctx), reqs[k], func(list []Series) {
-			if s.Pieces > 1 {
-				list = append(sel.Series, list...)
-			}
-			sel.Series = list
-		})
-		if err != nil {
-			CloseStreams(streams)
-			return nil, err
-		}
-		out[k] = sel
+
+	unlimited := make([]*SelectRequest, len(reqs))
+	for i, req := range reqs {
+		unlimited[i] = new(*req)
+		unlimited[i].Limit = 0
 	}
-	return out, nil
+	return unlimited
 }
 
-// SelectSharded implements ShardedReader. The Middleware receives each shard as one piece.
-func (w *wrapper) SelectSharded(ctx context.Context, reqs []*SelectRequest) ([]*ShardedSelection, error) {
-	if !w.m.PreservesData { // a shard and its log index do not identify modified data
-		return shardedSelections(w.SelectAll(ctx, reqs))
-	}
-	var inner []*ShardedSelection
-	streams, err := w.m.Select(ctx, reqs, func(ctx context.Context, reqs []*SelectRequest) (_ []*Stream, err error) {
-		if inner, err = SelectSharded(ctx, w.Reader, reqs); err != nil {
-			return nil, err
-		}
-		streams := make([]*Stream, len(inner))
-		for k, sel := range inner {
-			streams[k] = sel.stream()
-		}
-		return streams, nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	out := make([]*ShardedSelection, len(streams))
-	for k, s := range streams {
-		sel := &ShardedSelection{Release: s.Close}
-		err := s.Each(ctx, reqs[k], func(list []Series) {
-			shard := ShardSeries{Shard: -1}
-			if len(inner) == len(streams) && len(inner[k].Shards) == s.Pieces {
-				shard = inner[k].Shards[len(sel.Shards)]
-			}
-			shard.Series = keyed(list)
-			sel.Shards = append(sel.Shards, shard)
-		})
-		if err != nil {
-			CloseStreams(streams)
-			return nil, err
-		}
-		out[k] = sel
-	}
-	return out, nil
+// Scan implements Reader. It does not use the Scan of the wrapped Reader, whose series the middleware would not see.
+func (w *wrapper) Scan(ctx context.Context, req *SelectRequest, fn func(Series) error) error {
+	return ScanStreams(ctx, w, req, fn)
 }
 
-// stream returns a stream with one piece per shard, which takes ownership of s. Unlike those of
-// other streams, its series are not sorted.
-func (s *ShardedSelection) stream() *Stream {
-	return &Stream{Pieces: max(1, len(s.Shards)), Labelled: true, Release: s.Close,
-		Piece: func(_ context.Context, i int) ([]Series, error) {
-			if len(s.Shards) == 0 {
-				return nil, nil
-			}
-			list := make([]Series, len(s.Shards[i].Series))
-			for k, series := range s.Shards[i].Series {
-				list[k] = series
-			}
-			return list, nil
-		}}
+// LabelNames implements Reader.
+func (w *wrapper) LabelNames(ctx context.Context, req *SelectRequest) ([]string, error) {
+	return w.inner.LabelNames(ctx, req)
+}
+
+// LabelValues implements Reader.
+func (w *wrapper) LabelValues(ctx context.Context, name string, req *SelectRequest) ([]string, error) {
+	return w.inner.LabelValues(ctx, name, req)
+}
+
+// Exemplars implements Reader.
+func (w *wrapper) Exemplars(ctx context.Context, req *SelectRequest) ([]SeriesExemplars, error) {
+	return w.inner.Exemplars(ctx, req)
+}
+
+// Metadata implements Reader.
+func (w *wrapper) Metadata(ctx context.Context, metric string) ([]Metadata, error) {
+	return w.inner.Metadata(ctx, metric)
+}
+
+// Changes implements Reader.
+func (w *wrapper) Changes(ctx context.Context, req *ChangesRequest) *Changes {
+	if !w.m.PreservesData { // A cached result would be served without the middleware.
+		return nil
+	}
+	return w.inner.Changes(ctx, req)
+}
+
+// Placement implements Reader.
+func (w *wrapper) Placement() Placement {
+	if !w.m.PreservesData { // Other nodes would evaluate their series without the middleware.
+		return Placement{}
+	}
+	return w.inner.Placement()
 }

@@ -25,7 +25,7 @@ import (
 // from a different replica than before, or the number of shards differs, everything counts as changed.
 const revisionWidth = 3
 
-// Changes implements model.ChangesReader, for a context from Sync. It returns nil if the read is partial, has
+// Changes implements model.Reader, for a context from Sync. It returns nil if the read is partial, has
 // failed over to another replica, or involves a node that cannot report its changes.
 func (r *reader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
 	svc := (*Service)(r)
@@ -153,7 +153,7 @@ func (l *server) changes(ctx context.Context, req *wire.ChangesRequest) (*model.
 	if req.Life != l.life || !usable() {
 		return nil, wire.ErrNoReplica
 	}
-	c := model.ChangesOf(ctx, l.replicas.ReaderOf(l.replicas.Layout(), req.Shards), &req.ChangesRequest)
+	c := l.replicas.ReaderOf(l.replicas.Layout(), req.Shards).Changes(ctx, &req.ChangesRequest)
 	if c == nil || !usable() {
 		return nil, wire.ErrNoReplica
 	}

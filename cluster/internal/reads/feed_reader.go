@@ -8,34 +8,15 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// FeedReader implements cluster.Node.FeedReader.
-func (svc *Service) FeedReader() model.Reader { return &feedReader{reader: (*reader)(svc)} }
-
-type feedReader struct{ *reader }
-
-// SelectAll implements model.Reader.
-func (r *feedReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	return selectFed(ctx, (*Service)(r.reader), reqs, r.reader.SelectAll)
+// FeedReader implements cluster.Node.FeedReader. It does not preserve data, because the series may come from other
+// replicas than those for which Changes and Scatter are valid.
+func (svc *Service) FeedReader() model.Reader {
+	return model.Wrap(svc.Reader(), model.Middleware{Select: svc.selectFed})
 }
 
-// SelectStreams implements model.StreamReader.
-func (r *feedReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ string) ([]*model.Stream, error) {
-	return model.Streams(r.SelectAll(ctx, reqs))
-}
-
-// SelectSharded implements model.ShardedReader.
-func (r *feedReader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	return selectFed(ctx, (*Service)(r.reader), reqs, r.reader.SelectSharded)
-}
-
-// Changes implements model.ChangesReader. Changes are unknown, because the series may come from any node.
-func (*feedReader) Changes(context.Context, *model.ChangesRequest) *model.Changes { return nil }
-
-// selectFed selects from the sources of the feeds with the same matchers, and then waits until those feeds include
-// the selected samples.
-func selectFed[S interface{ Close() }](ctx context.Context, svc *Service, reqs []*model.SelectRequest,
-	sel func(context.Context, []*model.SelectRequest) ([]S, error),
-) ([]S, error) {
+// selectFed is a model.Middleware that selects from the sources of the feeds with the same matchers, and then waits
+// until those feeds include the selected samples. It does not divide the selections.
+func (svc *Service) selectFed(ctx context.Context, reqs []*model.SelectRequest, _ model.SelectFunc) ([]*model.Stream, error) {
 	var feeds []*mergedFeed
 	for _, req := range reqs {
 		feeds = append(feeds, svc.feeds.withMatchers(req.Matchers)...)
@@ -45,17 +26,17 @@ func selectFed[S interface{ Close() }](ctx context.Context, svc *Service, reqs [
 	if err := svc.catchUpWithLeaders(ctx, p.unsyncedLocal()); err != nil {
 		return nil, err
 	}
-	sels, err := sel(context.WithValue(ctx, readKey{}, p), reqs)
+	streams, err := svc.Reader().SelectStreams(context.WithValue(ctx, readKey{}, p), reqs, model.StreamOptions{Whole: true})
 	if err != nil {
 		return nil, err
 	}
 	for _, j := range feeds {
 		if err := j.flush(ctx); err != nil {
-			closeAll(sels)
+			model.CloseStreams(streams)
 			return nil, err
 		}
 	}
-	return sels, nil
+	return streams, nil
 }
 
 // readForFeeds returns a read that uses the sources of some feeds. These may differ for a shard, for example while

@@ -14,7 +14,8 @@ import (
 // Work implements cluster.Node.Work.
 func (svc *Service) Work(f model.FragmentFunc) { svc.local.worker.Store(&f) }
 
-var _ model.Scatterer = (*reader)(nil)
+// Placement implements model.Reader.
+func (r *reader) Placement() model.Placement { return model.Placement{Scatterer: r} }
 
 // Elsewhere implements model.Scatterer. A shard whose local replica is out of contact is normally read remotely.
 func (r *reader) Elsewhere() bool {

@@ -1,7 +1,6 @@
 package reads
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -19,11 +18,6 @@ import (
 func (svc *Service) Reader() model.Reader { return (*reader)(svc) }
 
 type reader Service
-
-var (
-	_ model.ShardedReader = (*reader)(nil)
-	_ model.ChangesReader = (*reader)(nil)
-)
 
 // Warnings implements cluster.Warnings.
 func Warnings(ctx context.Context) []string {
@@ -50,50 +44,24 @@ func Age(ctx context.Context) time.Duration {
 	return time.Duration(p.age.Load())
 }
 
-// SelectAll implements model.Reader.
-func (r *reader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	svc := (*Service)(r)
-	parts, err := selectEverywhere(ctx, svc, reqs, selectAll, svc.selectAt)
+// SelectStreams implements model.Reader. It merges the streams of all nodes.
+func (r *reader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
+	sent := reqs
+	if !opts.Whole {
+		sent = markMerged(reqs)
+	}
+	parts, err := (*Service)(r).selectEverywhere(ctx, sent, opts)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]*model.Selection, len(reqs))
-	for k, req := range reqs {
-		out[k] = parts[0][k]
-		if len(parts) > 1 {
-			out[k] = model.MergeSelections(forRequest(parts, k))
-		}
-		err = cmp.Or(err, req.Allows(len(out[k].Series)))
+	if len(parts) == 1 {
+		return parts[0], nil
 	}
-	if err != nil {
-		model.CloseAll(out)
-		return nil, err
-	}
-	return out, nil
-}
 
-// SelectStreams implements model.StreamReader. It merges the streams of all nodes.
-func (r *reader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
-	svc := (*Service)(r)
-	merged := make([]*model.SelectRequest, len(reqs))
-	for k, req := range reqs {
-		merged[k] = new(*req)
-		merged[k].Merged = true
-	}
-	parts, err := selectEverywhere(ctx, svc, merged,
-		func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
-			return model.SelectStreams(ctx, r, reqs, together)
-		},
-		func(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]*model.Stream, error) {
-			return svc.streamsAt(ctx, at, shards, reqs, together)
-		})
-	if err != nil {
-		return nil, err
-	}
 	out := make([]*model.Stream, len(reqs))
 	for k, req := range reqs {
-		out[k] = model.MergeStreams(forRequest(parts, k), req, together)
-		if err == nil && len(parts) > 1 && out[k].Pieces == 1 { // the caller enforces MaxSeries only for several pieces
+		out[k] = model.MergeStreams(forRequest(parts, k), req, opts.Together)
+		if err == nil && out[k].Pieces == 1 { // the caller enforces MaxSeries only for several pieces
 			err = out[k].Each(ctx, req, func([]model.Series) {})
 		}
 	}
@@ -104,57 +72,27 @@ func (r *reader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest,
 	return out, nil
 }
 
-// SelectSharded implements model.ShardedReader. The shards of remote series are unknown.
-func (r *reader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	svc := (*Service)(r)
-	parts, err := selectEverywhere(ctx, svc, reqs, model.SelectSharded,
-		func(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) (out []*model.ShardedSelection, _ error) {
-			sels, err := svc.selectAt(ctx, at, shards, reqs)
-			for _, s := range sels {
-				out = append(out, s.Sharded())
-			}
-			return out, err
-		})
-	if err != nil {
-		return nil, err
-	}
-	out := make([]*model.ShardedSelection, len(reqs))
+// markMerged returns copies of the requests that have Merged set.
+func markMerged(reqs []*model.SelectRequest) []*model.SelectRequest {
+	merged := make([]*model.SelectRequest, len(reqs))
 	for k, req := range reqs {
-		out[k] = &model.ShardedSelection{Release: func() {
-			for _, p := range parts {
-				p[k].Close()
-			}
-		}}
-		for _, p := range parts {
-			out[k].Shards = append(out[k].Shards, p[k].Shards...)
-		}
-		if err == nil {
-			err = req.Allows(out[k].Len())
-		}
+		merged[k] = new(*req)
+		merged[k].Merged = true
 	}
-	if err != nil {
-		closeAll(out)
-		return nil, err
-	}
-	return out, nil
+	return merged
 }
 
-// remoteSelectFunc is a selectFunc for shards on another node.
-type remoteSelectFunc[S any] func(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]S, error)
-
-// selectEverywhere returns the selections for each request, by node. There is at least one node.
-func selectEverywhere[S interface{ Close() }](ctx context.Context, svc *Service, reqs []*model.SelectRequest,
-	here selectFunc[S], far remoteSelectFunc[S],
-) (parts [][]S, _ error) {
+// selectEverywhere returns the streams for each request, by node. There is at least one node.
+func (svc *Service) selectEverywhere(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) (parts [][]*model.Stream, _ error) {
 	discard := func() {
 		for _, part := range parts {
-			closeAll(part)
+			model.CloseStreams(part)
 		}
 		parts = nil
 	}
 	err := svc.read(ctx, func(ctx context.Context, p *Read) (err error) {
 		discard() // those of a read that a split has interrupted
-		parts, err = selectWith(ctx, p, reqs, here, far)
+		parts, err = p.selectStreams(ctx, reqs, opts)
 		return err
 	})
 	if err != nil {
@@ -163,27 +101,25 @@ func selectEverywhere[S interface{ Close() }](ctx context.Context, svc *Service,
 	return parts, err
 }
 
-// selectWith is one attempt of selectEverywhere. The caller must close the selections even after an error.
-func selectWith[S interface{ Close() }](ctx context.Context, p *Read, reqs []*model.SelectRequest,
-	here selectFunc[S], far remoteSelectFunc[S],
-) (parts [][]S, err error) {
+// selectStreams is one attempt of selectEverywhere. The caller must close the streams even after an error.
+func (p *Read) selectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) (parts [][]*model.Stream, err error) {
 	var mu sync.Mutex
-	var near []S
+	var near []*model.Stream
 	err = p.run(ctx,
 		func(ctx context.Context, shards []int) error {
-			closeAll(near) // one of their shards has moved away
+			model.CloseStreams(near) // one of their shards has moved away
 			var err error
-			near, err = selectHere(ctx, p.svc.local, shards, here, reqs)
+			near, err = p.svc.local.selectHere(ctx, shards, reqs, opts)
 			return err
 		},
 		func(_ context.Context, at Source, shards []int) error {
-			sels, err := far(ctx, at, shards, reqs) // They outlive this call, so they use the caller's context.
+			streams, err := p.svc.streamsAt(ctx, at, shards, reqs, opts) // They outlive this call, so they use the caller's context.
 			if err != nil {
 				return err
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			parts = append(parts, sels)
+			parts = append(parts, streams)
 			return nil
 		})
 	if near != nil {
@@ -192,9 +128,9 @@ func selectWith[S interface{ Close() }](ctx context.Context, p *Read, reqs []*mo
 	return parts, err
 }
 
-// forRequest returns the selection of each node for request k.
-func forRequest[S any](parts [][]S, k int) []S {
-	out := make([]S, len(parts))
+// forRequest returns the stream of each node for request k.
+func forRequest(parts [][]*model.Stream, k int) []*model.Stream {
+	out := make([]*model.Stream, len(parts))
 	for i, part := range parts {
 		out[i] = part[k]
 	}

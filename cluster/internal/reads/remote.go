@@ -70,31 +70,9 @@ func newRemoteSelection(c remoteCursor, total int, stream model.Stream) *remoteS
 	return r
 }
 
-// streamsAt is model.SelectStreams for shards on another node.
-func (svc *Service) streamsAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
-	return svc.openAt(ctx, at, shards, &wire.Select{Requests: reqs, Together: together})
-}
-
-// selectAt is SelectAll for shards on another node.
-func (svc *Service) selectAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	streams, err := svc.openAt(ctx, at, shards, &wire.Select{Requests: reqs, Whole: true})
-	if err != nil {
-		return nil, err
-	}
-	out := make([]*model.Selection, len(streams))
-	for i, s := range streams {
-		series, err := s.Piece(ctx, 0)
-		if err != nil {
-			model.CloseStreams(streams)
-			return nil, err
-		}
-		out[i] = &model.Selection{Series: series, Release: s.Close}
-	}
-	return out, nil
-}
-
-// openAt opens selections on another node, from one snapshot, and loads their first pieces.
-func (svc *Service) openAt(ctx context.Context, at Source, shards []int, s *wire.Select) ([]*model.Stream, error) {
+// streamsAt is model.Reader.SelectStreams for shards on another node. It loads the first piece of each stream.
+func (svc *Service) streamsAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
+	s := &wire.Select{Requests: reqs, Whole: opts.Whole, Together: opts.Together}
 	all, d, err := svc.openRemoteSelections(ctx, at, shards, s)
 	if err != nil {
 		return nil, err

@@ -73,8 +73,9 @@ func newAsked(t *testing.T) *asked {
 func (x *asked) selectTwo(ctx context.Context) <-chan error {
 	ended := make(chan error, 1)
 	go func() {
-		sels, err := x.svc.selectAt(ctx, Source{Node: "n1"}, []int{0}, []*model.SelectRequest{everything(), everything()})
-		model.CloseAll(sels)
+		reqs := []*model.SelectRequest{everything(), everything()}
+		streams, err := x.svc.streamsAt(ctx, Source{Node: "n1"}, []int{0}, reqs, model.StreamOptions{Whole: true})
+		model.CloseStreams(streams)
 		ended <- err
 	}()
 	return ended

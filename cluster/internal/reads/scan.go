@@ -10,12 +10,10 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-var _ model.Scanner = (*reader)(nil)
-
 // errScanFailed replaces the error of a scan that must not be retried.
 var errScanFailed = errors.New("the scan has failed")
 
-// Scan implements model.Scanner. It fails over to another replica only until it has visited a series of the shard.
+// Scan implements model.Reader. It fails over to another replica only until it has visited a series of the shard.
 func (r *reader) Scan(ctx context.Context, req *model.SelectRequest, fn func(model.Series) error) error {
 	s := &scan{svc: (*Service)(r), req: req, fn: fn, turn: make(chan struct{}, 1), done: map[int]bool{}}
 	err := s.svc.read(ctx, func(ctx context.Context, p *Read) error {
@@ -94,7 +92,7 @@ func (s *scan) readLocal(ctx context.Context, shard int) error {
 	if !s.svc.holdsAll(shards) {
 		return wire.ErrNoReplica
 	}
-	err := model.Scan(ctx, s.svc.opts.Replicas.ReaderOf(s.layout, shards), s.req, s.visit)
+	err := s.svc.opts.Replicas.ReaderOf(s.layout, shards).Scan(ctx, s.req, s.visit)
 	if err == nil && !s.svc.holdsAll(shards) { // it may have been wiped before the snapshot
 		return wire.ErrNoReplica
 	}
@@ -103,7 +101,8 @@ func (s *scan) readLocal(ctx context.Context, shard int) error {
 
 func (s *scan) readRemote(ctx context.Context, at Source, shard int) error {
 	// HA pairs must stay together, as in model.SelectStored.
-	streams, err := s.svc.streamsAt(ctx, at, []int{shard}, []*model.SelectRequest{s.req}, s.svc.opts.Replicas.PairLabel())
+	opts := model.StreamOptions{Together: s.svc.opts.Replicas.PairLabel()}
+	streams, err := s.svc.streamsAt(ctx, at, []int{shard}, []*model.SelectRequest{s.req}, opts)
 	if err != nil {
 		return err
 	}

@@ -155,13 +155,7 @@ func (l *server) loadSelections(ctx context.Context, shards []int, s *wire.Selec
 	if err := wire.CompileMatchers(budget.Of(ctx), s.Requests...); err != nil {
 		return nil, err
 	}
-	open := func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
-		if s.Whole {
-			return model.Streams(r.SelectAll(ctx, reqs))
-		}
-		return model.SelectStreams(ctx, r, reqs, s.Together)
-	}
-	streams, err := selectHere(ctx, l, shards, open, s.Requests)
+	streams, err := l.selectHere(ctx, shards, s.Requests, model.StreamOptions{Whole: s.Whole, Together: s.Together})
 	if err != nil {
 		return nil, err
 	}
@@ -355,27 +349,15 @@ func (l *server) handleNames(ctx context.Context, data []byte) ([]byte, error) {
 }
 
 // selectHere selects from local replicas. It fails if one of them has become unusable meanwhile.
-func selectHere[S interface{ Close() }](ctx context.Context, l *server, shards []int, sel selectFunc[S], reqs []*model.SelectRequest) ([]S, error) {
+func (l *server) selectHere(ctx context.Context, shards []int, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	if !l.holdsAll(shards) {
 		return nil, wire.ErrNoReplica
 	}
-	sels, err := sel(ctx, l.replicas.ReaderOf(layoutOf(ctx), shards), reqs)
-	if err == nil && !l.holdsAll(shards) {
-		closeAll(sels)
+
+	streams, err := l.replicas.ReaderOf(layoutOf(ctx), shards).SelectStreams(ctx, reqs, opts)
+	if err == nil && !l.holdsAll(shards) { // A replica that was wiped before the snapshot would look empty.
+		model.CloseStreams(streams)
 		return nil, wire.ErrNoReplica
 	}
-	return sels, err
-}
-
-// selectFunc selects from a reader in one of its forms.
-type selectFunc[S any] func(context.Context, model.Reader, []*model.SelectRequest) ([]S, error)
-
-func selectAll(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	return r.SelectAll(ctx, reqs)
-}
-
-func closeAll[S interface{ Close() }](sels []S) {
-	for _, s := range sels {
-		s.Close()
-	}
+	return streams, err
 }

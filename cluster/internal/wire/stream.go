@@ -34,7 +34,7 @@ func (d *Decoder) Open() *Open {
 type Select struct {
 	Requests []*model.SelectRequest // at least one
 	Whole    bool                   // each selection must be in one piece
-	Together string                 // see model.StreamReader
+	Together string                 // see model.StreamOptions
 }
 
 // PutSelectBody encodes a Select.

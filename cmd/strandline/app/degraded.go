@@ -11,13 +11,12 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/rules"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // partialRules returns the access of alerts to the available shards of a cluster. It has its own query engine without a
 // cache, so that no other query can reuse a partial result.
 func partialRules(s *services, node *cluster.Node, appender rules.Appender) (*rules.Partial, error) {
-	var reader model.Reader = degraded.Reader{Reader: node.Reader(), Unavailable: node.UnavailableSeries}
+	reader := degraded.NewReader(node.Reader(), node.UnavailableSeries)
 	if label := s.env.cfg.ReplicaLabel; label != "" {
 		reader = query.NewPairReader(reader, label)
 	}

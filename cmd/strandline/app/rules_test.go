@@ -19,7 +19,7 @@ import (
 // markReporter fails every selection with an error that states whether it is for a rule.
 type markReporter struct{ model.Reader }
 
-func (markReporter) SelectAll(ctx context.Context, _ []*model.SelectRequest) ([]*model.Selection, error) {
+func (markReporter) SelectStreams(ctx context.Context, _ []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	return nil, fmt.Errorf("rule: %t", rpc.IsRule(ctx))
 }
 

@@ -142,7 +142,7 @@ func readCounts(ctx context.Context, c *model.Columns, s model.Series, within sp
 // eachSeriesOfRule calls fn with the series that rule i applies to and that have samples in a time range.
 func eachSeriesOfRule(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, within span, fn func(model.Series) error) error {
 	var key []byte
-	return model.Scan(ctx, r, &model.SelectRequest{MinT: within.minT, MaxT: within.maxT, Matchers: cs[i].Match}, func(s model.Series) error {
+	return r.Scan(ctx, &model.SelectRequest{MinT: within.minT, MaxT: within.maxT, Matchers: cs[i].Match}, func(s model.Series) error {
 		key = model.AppendKey(key[:0], s.Labels())
 		if cs[:i].Find(key) >= 0 {
 			return nil

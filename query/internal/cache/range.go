@@ -177,7 +177,7 @@ func (r *rangeQuery) validate(ctx context.Context, found *lookupResult) bool {
 // revision is nil if the storage cannot report that.
 func (r *rangeQuery) changedSteps(ctx context.Context, since model.Revision, within steps) (model.Revision, []steps) {
 	window := r.plan.Caching.Window
-	changes := model.ChangesOf(ctx, r.reader, &model.ChangesRequest{Since: since, Within: window.Around(within.first, within.last)})
+	changes := r.reader.Changes(ctx, &model.ChangesRequest{Since: since, Within: window.Around(within.first, within.last)})
 	if changes == nil {
 		return nil, nil
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -72,7 +73,7 @@ type comparison struct {
 }
 
 func newComparison(t *testing.T, s model.Reader, by evaluations) *comparison {
-	return &comparison{t: t, e: newEngine(t, s, 50_000_000), q: query.NewQueryable(s, nil), ng: promql.NewEngine(engineOpts(50_000_000)), by: by}
+	return &comparison{t: t, e: newEngine(t, s, 50_000_000), q: query.NewQueryable(s), ng: promql.NewEngine(engineOpts(50_000_000)), by: by}
 }
 
 func newEngine(t *testing.T, s model.Reader, maxSamples int) *query.Engine {
@@ -575,7 +576,7 @@ func (x *expressionist) vector(depth int) string {
 
 // fixed is a reader of series that never change, each with its samples in order.
 type fixed struct {
-	model.Reader // answers nothing else
+	model.Reader // empty
 	all          []*fixedSeries
 }
 
@@ -587,7 +588,7 @@ type fixedSeries struct {
 }
 
 func newFixed(b *model.Batch) *fixed {
-	f := &fixed{}
+	f := &fixed{Reader: querytest.New()}
 	for _, s := range b.Series {
 		f.all = append(f.all, &fixedSeries{model.KeyLabels(s.Key), b.T[s.From:s.To], b.V[s.From:s.To], b.Hist[s.HFrom:s.HTo]})
 	}
@@ -597,7 +598,7 @@ func newFixed(b *model.Batch) *fixed {
 
 func (*fixed) Metadata(context.Context, string) ([]model.Metadata, error) { return nil, nil }
 
-func (f *fixed) SelectAll(_ context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+func (f *fixed) SelectStreams(_ context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	out := make([]*model.Selection, len(reqs))
 	for i, req := range reqs {
 		out[i] = &model.Selection{}
@@ -607,7 +608,7 @@ func (f *fixed) SelectAll(_ context.Context, reqs []*model.SelectRequest) ([]*mo
 			}
 		}
 	}
-	return out, nil
+	return model.Streams(out, nil)
 }
 
 func matches(ls labels.Labels, ms []*labels.Matcher) bool {

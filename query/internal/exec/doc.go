@@ -6,7 +6,7 @@
 // [ErrUnsupported]:
 //
 //  1. It builds a node for each subexpression and collects the selectors (build.go).
-//  2. It calls model.SelectStreams once for all selectors. Large selections arrive in pieces.
+//  2. It calls Reader.SelectStreams once for all selectors. Large selections arrive in pieces.
 //  3. It pulls batches of series from the root node, which pulls from its children.
 //
 // Between nodes, a series has a value for each step of its span, which reaches from its first value to

@@ -30,7 +30,8 @@ type growingSeries struct {
 	i int
 }
 
-func (g *growing) SelectAll(_ context.Context, reqs []*model.SelectRequest) (all []*model.Selection, _ error) {
+func (g *growing) SelectStreams(_ context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
+	var all []*model.Selection
 	for _, req := range reqs {
 		sel := &model.Selection{}
 		for i := 0; i < g.series && req.MaxT >= 0; i++ {
@@ -38,7 +39,7 @@ func (g *growing) SelectAll(_ context.Context, reqs []*model.SelectRequest) (all
 		}
 		all = append(all, sel)
 	}
-	return all, nil
+	return model.Streams(all, nil)
 }
 
 func (s growingSeries) Labels() labels.Labels {

@@ -176,7 +176,7 @@ func (c *infoCall) selectInfo(ctx context.Context, matchers []*labels.Matcher) (
 	if !c.time.fixed {
 		req.MaxT = c.g.end - c.time.offset
 	}
-	streams, err := model.SelectStreams(ctx, ev.q.Reader, []*model.SelectRequest{req}, "")
+	streams, err := ev.q.Reader.SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 	if err != nil {
 		return nil, expandingError(ctx, err)
 	}

@@ -27,7 +27,8 @@ type podSeries struct {
 	value  float64
 }
 
-func (p *podStore) SelectAll(_ context.Context, reqs []*model.SelectRequest) (all []*model.Selection, _ error) {
+func (p *podStore) SelectStreams(_ context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
+	var all []*model.Selection
 	for _, req := range reqs {
 		sel := &model.Selection{}
 		for i := p.first; i < p.first+p.pods; i++ {
@@ -36,7 +37,7 @@ func (p *podStore) SelectAll(_ context.Context, reqs []*model.SelectRequest) (al
 		}
 		all = append(all, sel)
 	}
-	return all, nil
+	return model.Streams(all, nil)
 }
 
 func (s *podSeries) Labels() labels.Labels {

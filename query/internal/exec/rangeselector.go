@@ -21,7 +21,7 @@ func (q *Query) selectsRange() bool {
 func runRangeSelector(ctx context.Context, q *Query) (*Result, error) {
 	ev := &evaluation{q: q}
 	sel := ev.selectorsOf(q.Stmt.Expr)[0]
-	streams, err := model.SelectStreams(ctx, q.Reader, []*model.SelectRequest{sel.req}, "")
+	streams, err := q.Reader.SelectStreams(ctx, []*model.SelectRequest{sel.req}, model.StreamOptions{})
 	if err != nil {
 		return nil, expandingError(ctx, err)
 	}

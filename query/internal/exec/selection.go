@@ -57,7 +57,7 @@ func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Stream, error) {
 			of[i], reqs = len(reqs), append(reqs, s.req)
 		}
 	}
-	sels, err := model.SelectStreams(ctx, ev.q.Reader, reqs, "")
+	sels, err := ev.q.Reader.SelectStreams(ctx, reqs, model.StreamOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("expanding series: %w", err)
 	}

@@ -156,7 +156,7 @@ func TestStartTimestampsAgainstPrometheus(t *testing.T) {
 		}
 		o := engineOpts(50_000_000)
 		o.UseStartTimestamps = true
-		c := &comparison{t: t, e: e, q: query.NewQueryable(db, nil), ng: promql.NewEngine(o), by: by, repetitions: 3}
+		c := &comparison{t: t, e: e, q: query.NewQueryable(db), ng: promql.NewEngine(o), by: by, repetitions: 3}
 		for range 100 {
 			c.compare(fmt.Sprint("seed ", seed), (&expressionist{r: r}).counterFunction("floats_total", "declared_total", "counters", "gauges"), randomTimes(r))
 			all += 2

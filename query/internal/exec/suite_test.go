@@ -40,7 +40,7 @@ func TestBuiltin(t *testing.T) {
 		plain.UseStartTimestamps = b.file == "start_timestamps.test"
 		b.plain = promql.NewEngine(plain)
 		b.own = newEngine(t, s, promqltest.DefaultMaxSamplesPerQuery)
-		return &querytest.Storage{Queryable: query.NewQueryable(s, nil), W: s, Cumulative: true}
+		return &querytest.Storage{Queryable: query.NewQueryable(s), W: s, Cumulative: true}
 	})
 	t.Logf("%v", b.by)
 	if b.by["columns"] < 1000 {

@@ -41,7 +41,7 @@ func (ev *evaluation) checkHiddenTypes(ctx context.Context) error {
 	if len(reqs) == 0 {
 		return nil
 	}
-	probes, err := model.SelectStreams(ctx, ev.q.Reader, reqs, "")
+	probes, err := ev.q.Reader.SelectStreams(ctx, reqs, model.StreamOptions{})
 	if err != nil {
 		return expandingError(ctx, err)
 	}

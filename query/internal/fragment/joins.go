@@ -185,7 +185,7 @@ func measureJoins(ctx context.Context, reader model.Reader, stmt *parser.EvalStm
 	for _, j := range analysis.Joins {
 		add(j.Operand)
 	}
-	streams, err := model.SelectStreams(ctx, reader, reqs, "")
+	streams, err := reader.SelectStreams(ctx, reqs, model.StreamOptions{})
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func (q *exemplarQuerier) Select(start, end int64, sets ...[]*labels.Matcher) ([
 		for _, s := range list {
 			res := exemplar.QueryResult{SeriesLabels: s.Labels, Exemplars: make([]exemplar.Exemplar, len(s.Exemplars))}
 			for i, e := range s.Exemplars {
-				res.Exemplars[i] = exemplar.Exemplar{Labels: model.UnsortedKeyLabels(e.Labels), Value: e.Value, Ts: e.T, HasTs: true}
+				res.Exemplars[i] = exemplar.Exemplar{Labels: model.KeyLabels(e.Labels), Value: e.Value, Ts: e.T, HasTs: true}
 			}
 			out = append(out, res)
 		}

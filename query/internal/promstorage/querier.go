@@ -74,7 +74,7 @@ func (q *Querier) selectPending(ctx context.Context, limit allowance.Allowance) 
 		return // a concurrent call has selected them
 	}
 	reqs, indexes := distinctRequests(sets)
-	sels, err := limit.Wrap(q.source.Reader).SelectAll(ctx, reqs)
+	sels, err := model.SelectAll(ctx, limit.Wrap(q.source.Reader), reqs)
 	q.pin(sels...)
 	for i, s := range sets {
 		s.err = err

@@ -66,7 +66,7 @@ func (q *Queryable) Columns() model.Reader {
 // one piece of a large selection at a time.
 func (q *Queryable) Each(ctx context.Context, mint, maxt int64, ms []*labels.Matcher, fn func(storage.Series) error) error {
 	req := &model.SelectRequest{MinT: mint, MaxT: maxt, Matchers: ms, MaxSeries: q.Limits.MaxSeries}
-	streams, err := model.SelectStreams(ctx, q.Allowance.Wrap(q.Reader), []*model.SelectRequest{req}, "")
+	streams, err := q.Allowance.Wrap(q.Reader).SelectStreams(ctx, []*model.SelectRequest{req}, model.StreamOptions{})
 	if err != nil {
 		return err
 	}

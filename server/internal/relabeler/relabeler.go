@@ -222,7 +222,7 @@ func (r *Relabeler) logCollision(ctx context.Context, key []byte, o *outcome) {
 		output = o.appendKey(nil, key)
 	}
 	text := func(key []byte) string {
-		s := model.UnsortedKeyLabels(key).String()
+		s := model.KeyLabels(key).String()
 		return s[:min(len(s), 512)]
 	}
 	r.log.WarnContext(ctx, "a dropped label or write-relabel-configs gives different series the same labels, so their samples are mixed; "+

@@ -77,7 +77,7 @@ func watch(d time.Duration, graphs ...*graph) {
 func (g *graph) compare(complete *querytest.Store, from, to time.Time) {
 	prometheus := promql.NewEngine(promql.EngineOpts{MaxSamples: 1e6, Timeout: time.Minute, EnableAtModifier: true, Parser: parser.NewParser(parser.Options{})})
 	for at := from; at.Before(to); at = at.Add(testStep) {
-		q, err := prometheus.NewInstantQuery(g.t.Context(), query.NewQueryable(complete, nil), nil, g.sub.sub.Query, at)
+		q, err := prometheus.NewInstantQuery(g.t.Context(), query.NewQueryable(complete), nil, g.sub.sub.Query, at)
 		check(g.t, err)
 		vector, err := q.Exec(g.t.Context()).Vector()
 		check(g.t, err)

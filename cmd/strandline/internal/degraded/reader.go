@@ -22,34 +22,35 @@ const (
 	recentSamples = 8
 )
 
-// Reader omits the series that may lack a sample in the selected range, because such a series would look like a
-// counter that has slowed down or a heartbeat that is late:
+// NewReader returns a reader that omits the series of r that may lack a sample in the selected range, because such a
+// series would look like a counter that has slowed down or a heartbeat that is late:
 //
 //  1. The series of unavailable shards, of which a remaining replica has an outdated copy.
 //  2. The series whose next sample is due within the range. Recording rules stop while a shard is unavailable, and so do
 //     remote-write senders, which repeat one request until all shards have accepted it.
 //
-// Only SelectAll is filtered. Reader has none of the optional interfaces of the embedded reader, so queries are neither
-// pushed down nor cached.
-type Reader struct {
-	model.Reader
-	Unavailable Unavailable
+// Only selections are filtered, and queries are neither pushed down nor cached.
+func NewReader(r model.Reader, unavailable Unavailable) model.Reader {
+	filter := func(ctx context.Context, reqs []*model.SelectRequest, _ model.SelectFunc) ([]*model.Stream, error) {
+		return model.Streams(selectComplete(ctx, r, unavailable, reqs))
+	}
+	return model.Wrap(r, model.Middleware{Select: filter})
 }
 
-// SelectAll implements model.Reader. It also selects and decodes the samples around each range, so it is slower than
-// that of the embedded reader.
-func (r Reader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+// selectComplete is model.SelectAll for the complete series. It is slower, because it also selects and decodes the
+// samples around each range.
+func selectComplete(ctx context.Context, r model.Reader, unavailable Unavailable, reqs []*model.SelectRequest) ([]*model.Selection, error) {
 	all := slices.Clone(reqs)
 	for _, req := range reqs {
 		all = append(all, widen(req))
 	}
-	selected, err := r.Reader.SelectAll(ctx, all)
+	selected, err := model.SelectAll(ctx, r, all)
 	if err != nil {
 		return nil, err
 	}
 	selections, widened := selected[:len(reqs)], selected[len(reqs):]
 	defer model.CloseAll(widened)
-	isUnavailable := r.Unavailable()
+	isUnavailable := unavailable()
 	for i, selection := range selections {
 		complete, err := completeSeries(ctx, widened[i].Series, reqs[i].MaxT, isUnavailable)
 		if err != nil {

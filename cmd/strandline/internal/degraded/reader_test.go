@@ -26,7 +26,7 @@ func TestReaderOmitsIncompleteSeries(t *testing.T) {
 	}
 	_, err := store.Append(t.Context(), b)
 	require.NoError(t, err)
-	selection, err := model.Select(t.Context(), Reader{Reader: store, Unavailable: lostByName}, &model.SelectRequest{MinT: 300_000, MaxT: 600_000})
+	selection, err := model.Select(t.Context(), NewReader(store, lostByName), &model.SelectRequest{MinT: 300_000, MaxT: 600_000})
 	require.NoError(t, err)
 	defer selection.Close()
 	var names []string
@@ -45,7 +45,7 @@ func countAlerts(t *testing.T, expr string, interval, delivered, now int64) int 
 	}
 	_, err := store.Append(t.Context(), b)
 	require.NoError(t, err)
-	engine, err := query.New(Reader{Reader: store, Unavailable: lostByName}, nil)
+	engine, err := query.New(NewReader(store, lostByName), nil)
 	require.NoError(t, err)
 	result, err := engine.Instant(t.Context(), expr, time.Unix(now, 0).Add(-Delay), query.QueryOptions{})
 	require.NoError(t, err)

@@ -62,7 +62,7 @@ func searchTargets(ctx context.Context, r model.Reader, maxT int64) ([]target, e
 // targetsWithMetric returns the targets that have a metric without further labels until maxT.
 func targetsWithMetric(ctx context.Context, r model.Reader, metric string, maxT int64) (targets []target, _ error) {
 	matchers := []*labels.Matcher{equal(commonmodel.MetricNameLabel, metric), equal(commonmodel.JobLabel, job)}
-	selections, err := r.SelectAll(ctx, []*model.SelectRequest{{MinT: math.MinInt64, MaxT: maxT, Matchers: matchers}})
+	selections, err := model.SelectAll(ctx, r, []*model.SelectRequest{{MinT: math.MinInt64, MaxT: maxT, Matchers: matchers}})
 	if err != nil {
 		return nil, err
 	}

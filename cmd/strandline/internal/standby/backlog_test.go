@@ -37,9 +37,9 @@ type countingReader struct {
 	selections int
 }
 
-func (r *countingReader) SelectAll(ctx context.Context, requests []*model.SelectRequest) ([]*model.Selection, error) {
+func (r *countingReader) SelectStreams(ctx context.Context, requests []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	r.selections += len(requests)
-	return r.Reader.SelectAll(ctx, requests)
+	return r.Reader.SelectStreams(ctx, requests, opts)
 }
 
 func TestSeriesOfABacklogShareSelections(t *testing.T) {

@@ -205,7 +205,7 @@ func (s *Service) checkEmpty(ctx context.Context) error {
 	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the samples of a new standby"})
 	defer read.Close()
 	all := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64, Limit: 1}
-	return model.Scan(ctx, s.o.Reader, all, func(model.Series) error { return errNotEmpty })
+	return s.o.Reader.Scan(ctx, all, func(model.Series) error { return errNotEmpty })
 }
 
 // receive applies a message of another side.

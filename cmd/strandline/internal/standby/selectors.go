@@ -110,7 +110,7 @@ func (s *Service) resultSelector(ctx context.Context, w *work, kind resultKind, 
 	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the results since the promotion"})
 	defer read.Close()
 	request := &model.SelectRequest{MinT: period.MinT, MaxT: period.MaxT, Matchers: selector}
-	err = model.Scan(ctx, s.o.Reader, request, func(series model.Series) error {
+	err = s.o.Reader.Scan(ctx, request, func(series model.Series) error {
 		ls := series.Labels()
 		others := slices.DeleteFunc(labelNames(ls), func(name string) bool { return slices.Contains(expected, name) })
 		for _, name := range others {

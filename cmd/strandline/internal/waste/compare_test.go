@@ -77,7 +77,7 @@ func TestCompareWithDrop(t *testing.T) {
 // stalledReader blocks every selection until it is canceled.
 type stalledReader struct{ model.Reader }
 
-func (stalledReader) SelectAll(ctx context.Context, _ []*model.SelectRequest) ([]*model.Selection, error) {
+func (stalledReader) SelectStreams(ctx context.Context, _ []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	<-ctx.Done()
 	return nil, context.Cause(ctx)
 }

@@ -20,26 +20,27 @@ const (
 	mergedSampleBytes = 96
 )
 
-// dropReader selects the series that would be stored if some drops had always been in effect. It does not change
-// label names, label values or exemplars, which PromQL does not read.
+// dropReader selects the series that would be stored if some drops had always been in effect.
 type dropReader struct {
-	model.Reader // hides the optional interfaces, which would bypass SelectAll
-	drops        ingest.Drops
-	labels       map[string]bool // that are dropped from any metric
+	stored model.Reader
+	drops  ingest.Drops
+	labels map[string]bool // that are dropped from any metric
 }
 
-func newDropReader(r model.Reader, drops ingest.Drops) *dropReader {
-	d := &dropReader{Reader: r, drops: drops, labels: map[string]bool{}}
+// newDropReader returns a reader that selects through a dropReader. It does not change label names, label values or
+// exemplars, which PromQL does not read.
+func newDropReader(r model.Reader, drops ingest.Drops) model.Reader {
+	d := &dropReader{stored: r, drops: drops, labels: map[string]bool{}}
 	for drop, inEffect := range drops {
 		if inEffect && drop.Label != "" {
 			d.labels[drop.Label] = true
 		}
 	}
-	return d
+	return model.Wrap(r, model.Middleware{Select: d.selectStreams})
 }
 
-// SelectAll implements model.Reader.
-func (d *dropReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+// selectStreams is a model.Middleware. It does not divide the selections, because dropping labels reorders and merges series.
+func (d *dropReader) selectStreams(ctx context.Context, reqs []*model.SelectRequest, _ model.SelectFunc) ([]*model.Stream, error) {
 	stored := make([]*model.SelectRequest, len(reqs))
 	for i, req := range reqs {
 		stored[i] = &model.SelectRequest{MinT: req.MinT, MaxT: req.MaxT, MaxSeries: req.MaxSeries, Narrowed: req.Narrowed}
@@ -50,7 +51,7 @@ func (d *dropReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest)
 			}
 		}
 	}
-	selections, err := d.Reader.SelectAll(ctx, stored)
+	selections, err := model.SelectAll(ctx, d.stored, stored)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +64,7 @@ func (d *dropReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest)
 		}
 		out[i] = &model.Selection{Series: series, Release: sel.Close}
 	}
-	return out, nil
+	return model.Streams(out, nil)
 }
 
 // apply returns the sorted series that match after the drops.

@@ -270,7 +270,7 @@ func (s *search) each(ctx context.Context, fn func(model.Series, labels.Labels) 
 
 // eachSeries calls fn for each series that the requests select, without holding all of them in memory.
 func eachSeries(ctx context.Context, r model.Reader, reqs []*model.SelectRequest, fn func(model.Series, labels.Labels) error) error {
-	streams, err := model.SelectStreams(ctx, r, reqs, "")
+	streams, err := r.SelectStreams(ctx, reqs, model.StreamOptions{})
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func (b *batch) findStored(ctx context.Context) error {
 		}
 		requests = append(requests, req)
 	}
-	selections, err := query.Scoped(b.Reader).SelectAll(scope.With(ctx, access.Owns), requests)
+	selections, err := model.SelectAll(scope.With(ctx, access.Owns), query.Scoped(b.Reader), requests)
 	if err != nil {
 		return err
 	}
