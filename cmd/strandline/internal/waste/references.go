@@ -94,7 +94,9 @@ func (s *Service) References(ctx context.Context) (list []Reference, warnings []
 			r.Words = wordsOf(text)
 		}
 		current[hash] = r
-		r.Kind, r.Team, r.ID = kind, team, id
+		r.Kind = kind
+		r.Team = team
+		r.ID = id
 		r.Evaluation = within
 		list = append(list, r)
 	}
