@@ -2,42 +2,29 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // Level is the consistency level of a read.
-type Level = reads.Level
+type Level = topology.Level
 
 // Consistency levels.
 const (
 	// Stale reads the local replicas while they are current, and otherwise the freshest reachable ones.
-	Stale = reads.Stale
+	Stale = topology.Stale
 	// Leader sees all writes that the leaders have committed, without confirming that they still lead.
-	Leader = reads.Leader
+	Leader = topology.Leader
 	// Linearizable sees every write that was acknowledged before the read began.
-	Linearizable = reads.Linearizable
+	Linearizable = topology.Linearizable
 )
 
 // Wanted specifies the consistency and completeness that a read requires.
-type Wanted = reads.Wanted
-
-// ParseLevel parses the name of a level.
-func ParseLevel(s string) (Level, error) {
-	switch s {
-	case "stale":
-		return Stale, nil
-	case "leader":
-		return Leader, nil
-	case "linearizable":
-		return Linearizable, nil
-	}
-	return 0, fmt.Errorf("%q is not stale, leader or linearizable", s)
-}
+type Wanted = topology.Freshness
 
 // Sync waits until a read can meet the requirements w, and returns the context for that read. It also returns the
 // maximum age of the data, which is negative if it is unknown.

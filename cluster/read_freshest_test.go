@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // missChanges deletes series 1 and writes new samples through n4, while the node is disconnected from the other
@@ -201,7 +202,7 @@ func testReadFallsBack(t *testing.T, w Wanted) {
 		c.net.part(c.peers["n1"], c.peers[other], true)
 	}
 	got, err := n.Reader().LabelValues(ctx, "s", everything())
-	if err != nil || len(got) != 10 || len(reads.Warnings(ctx)) != 1 || reads.Age(ctx) != reads.UnknownAge {
+	if err != nil || len(got) != 10 || len(reads.Warnings(ctx)) != 1 || reads.Age(ctx) != topology.UnknownAge {
 		t.Errorf("label values %v, warnings %v, staleness %v, error %v", got, reads.Warnings(ctx), reads.Age(ctx), err)
 	}
 }
@@ -217,7 +218,7 @@ func TestOutdatedReplicaIsUsedAsLastResort(t *testing.T) {
 		}
 		n := c.nodes["n4"].node
 		ctx, age, err := n.Sync(t.Context(), Wanted{})
-		if err != nil || age != reads.UnknownAge {
+		if err != nil || age != topology.UnknownAge {
 			t.Fatalf("staleness %v, error %v", age, err)
 		}
 		if got, err := n.Reader().LabelValues(ctx, "s", everything()); err != nil || len(got) != 10 {

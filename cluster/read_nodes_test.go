@@ -19,6 +19,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // TestReadsAvoidHungNode: the host of a node that hangs still takes connections. Reads go to one
@@ -211,7 +212,7 @@ func TestAgeAfterLoss(t *testing.T) {
 		var reported time.Duration
 		c.await("an age that is known", func() (err error) {
 			ctx, reported, err = n.Sync(t.Context(), Wanted{Level: Stale})
-			if err == nil && reported == reads.UnknownAge {
+			if err == nil && reported == topology.UnknownAge {
 				err = errors.New("a replica has not caught up with its leader")
 			}
 			return err

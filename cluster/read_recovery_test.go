@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // restartAlone writes, flushes n1, writes and deletes, stops all nodes and starts only n1. Stopping a
@@ -51,7 +52,7 @@ func TestRecoveringReplicaRejectsReads(t *testing.T) {
 		}
 
 		ctx, age, err := n.Sync(t.Context(), Wanted{Partial: true})
-		if w := reads.Warnings(ctx); err != nil || age != reads.UnknownAge || len(w) != 1 || !strings.Contains(w[0], "has not caught up") {
+		if w := reads.Warnings(ctx); err != nil || age != topology.UnknownAge || len(w) != 1 || !strings.Contains(w[0], "has not caught up") {
 			t.Errorf("partial read: age %v, warnings %q, error %v", age, w, err)
 		}
 		if n.Reader().Changes(ctx, &model.ChangesRequest{}) != nil {
@@ -71,7 +72,7 @@ func TestFlushedReplicaServesReadsWithoutQuorum(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c, n := restartAlone(t, true)
 		ctx, age, err := n.Sync(t.Context(), Wanted{})
-		if err != nil || age != reads.UnknownAge || reads.Age(ctx) != reads.UnknownAge || len(reads.Warnings(ctx)) != 1 {
+		if err != nil || age != topology.UnknownAge || reads.Age(ctx) != topology.UnknownAge || len(reads.Warnings(ctx)) != 1 {
 			t.Errorf("age %v, warnings %q, error %v", age, reads.Warnings(ctx), err)
 		}
 		c.checkRead("n1", Wanted{})

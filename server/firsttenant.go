@@ -112,7 +112,7 @@ func (s *Server) checkFirstTenant(req firsttenant.Request, claim bool) error {
 	}
 
 	// Another node can have recorded a tenant, whose samples this node could already read.
-	if err := s.o.SyncRecords(ctx); err != nil {
+	if err := s.o.Node.SyncMetadata(ctx); err != nil {
 		return err
 	}
 	_, err := registry.Check(req)
@@ -141,7 +141,7 @@ func (s *Server) deleteFirstTenants(ctx context.Context) error {
 	}
 
 	// This node may not have received the record yet.
-	if err := s.o.SyncRecords(ctx); err != nil {
+	if err := s.o.Node.SyncMetadata(ctx); err != nil {
 		return err
 	}
 	return registry.Reset(ctx)

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // Options configure a Server. A nil *Options or a zero field selects the default.
@@ -42,8 +43,8 @@ type Options struct {
 	// TenantLabel is the label to which the headers X-Scope-OrgID and THANOS-TENANT are mapped. If it is
 	// empty, only the first tenant that writes is served; see Server.SetRecords.
 	TenantLabel string
-	// SyncRecords waits until this node has all records that the cluster has committed. Default: it returns immediately.
-	SyncRecords func(context.Context) error
+	// Node lets the server wait for the first tenant that another node has recorded. Default: a standalone server.
+	Node topology.Node
 	// AccessDiffers reports whether more nodes of the cluster have another value of an access setting than have this
 	// node's. If permissive is set, this node's value restricts nothing, and a tie counts too. The server rejects
 	// the requests whose scope depends on such a setting. It is optional.
@@ -101,8 +102,8 @@ func (o *Options) EnsureDefaults() {
 	if o.Audit == nil {
 		o.Audit = slog.New(slog.DiscardHandler)
 	}
-	if o.SyncRecords == nil {
-		o.SyncRecords = func(context.Context) error { return nil }
+	if o.Node == nil {
+		o.Node = topology.Standalone{}
 	}
 	if o.MaxBody == 0 {
 		o.MaxBody = 32 << 20

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -27,19 +28,13 @@ type SelfScrape struct {
 	Appender Appender
 	Interval time.Duration // must be positive
 	Instance string        // value of the instance label
-	Node     string        // value of the node label; "" omits it
+	// Node is required. In a cluster, its name is the value of the node label, without which the nodes that listen on
+	// 0.0.0.0 would write to the same series.
+	Node topology.Node
 	// Job is the value of the job label. The default, "strandline", is for the server's own metrics, which can
-	// exceed the series limits.
+	// exceed the series limits. Only their scrape reports the nodes that are down or removed, and ends its series when this
+	// server becomes the standby.
 	Job string
-	// Down returns the nodes that this node must report as down, as a map from node name to
-	// instance label. It is optional.
-	Down func() map[string]string
-	// Members returns the names of the cluster's nodes. If it and Storage are set, the up series of a node that is
-	// removed gets a stale marker.
-	Members func() map[string]bool
-	// Replaced reports whether another server has taken over, so that the series will not continue. They then get
-	// stale markers when Run returns. It is optional.
-	Replaced func() bool
 	// Exiting reports whether Run has been canceled because the process stops. Run then scrapes a last time, so that the
 	// increase of counters since the previous scrape is not lost. It is optional.
 	Exiting func() bool
@@ -51,9 +46,20 @@ type SelfScrape struct {
 	Logger   *slog.Logger // nil: discard
 }
 
+// isOwn reports whether the scrape has the metrics of the server, and not those of a program that embeds it.
+func (s *SelfScrape) isOwn() bool { return s.Job == "" }
+
+// downNodes returns the instance labels of the nodes that this scrape must report as down, by name.
+func (s *SelfScrape) downNodes() map[string]string {
+	if !s.isOwn() {
+		return nil
+	}
+	return s.Node.Down()
+}
+
 // Run scrapes immediately and then at each interval, until ctx is canceled.
 func (s *SelfScrape) Run(ctx context.Context) {
-	if s.Job == "" {
+	if s.isOwn() {
 		ctx = model.WithReserve(ctx, model.Reserve{Use: model.ReserveSelfMetrics})
 	}
 	c, log := s.Clock, s.Logger
@@ -113,7 +119,7 @@ func (s *SelfScrape) scrapeAtExit(ctx context.Context, now time.Time, live serie
 }
 
 // Target returns the labels that are added to all series.
-func (s *SelfScrape) Target() labels.Labels { return s.targetOf(s.Instance, s.Node) }
+func (s *SelfScrape) Target() labels.Labels { return s.targetOf(s.Instance, s.Node.NodeName()) }
 
 func (s *SelfScrape) targetOf(instance, node string) labels.Labels {
 	return labels.NewBuilder(labels.EmptyLabels()).Set("job", s.job()).Set("instance", instance).Set("node", node).Labels()
@@ -140,11 +146,9 @@ func (s *SelfScrape) scrape(ctx context.Context, now time.Time, live seriesKeys)
 	b.addFloat("up", nil, up)
 	ended := live.update(b.tracked) // without the nodes that are down, which continue their own series
 	addStaleMarkers(&b.Batch, ended, b.t)
-	if s.Down != nil {
-		for node, instance := range s.Down() {
-			b.target = s.targetOf(instance, node)
-			b.addFloat("up", nil, 0)
-		}
+	for node, instance := range s.downNodes() {
+		b.target = s.targetOf(instance, node)
+		b.addFloat("up", nil, 0)
 	}
 	res, err := s.Appender.Append(ctx, &b.Batch)
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -55,8 +56,8 @@ func TestSelfScrape(t *testing.T) {
 	got := make(taken)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	s := &SelfScrape{Gatherer: reg, Appender: got, Interval: time.Second, Instance: "i", Node: "n1", Clock: c,
-		Down: func() map[string]string { return map[string]string{"n2": "j"} }}
+	s := &SelfScrape{Gatherer: reg, Appender: got, Interval: time.Second, Instance: "i", Clock: c,
+		Node: leaderNode{down: map[string]string{"n2": "j"}}}
 	go func() { defer close(done); s.Run(ctx) }()
 	first := <-got
 	cancel()
@@ -112,7 +113,7 @@ func (refusing) Append(context.Context, *model.Batch) (model.AppendResult, error
 }
 
 func TestSelfScrapeReportsRefusals(t *testing.T) {
-	s := &SelfScrape{Gatherer: prometheus.NewRegistry(), Appender: refusing{}}
+	s := &SelfScrape{Gatherer: prometheus.NewRegistry(), Appender: refusing{}, Node: topology.Standalone{}}
 	if err := s.scrape(t.Context(), time.UnixMilli(1), seriesKeys{}); !errors.Is(err, model.ErrSeriesLimit) {
 		t.Fatalf("got %v", err)
 	}
@@ -126,7 +127,8 @@ func TestSelfScrapeMarksEndedSeriesAsStale(t *testing.T) {
 		reg := prometheus.NewRegistry()
 		invalid := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "invalid"}, []string{"name"})
 		reg.MustRegister(invalid)
-		s := &SelfScrape{Gatherer: reg, Appender: store, Storage: engine.Queryable(), Lookback: 5 * time.Minute, Interval: 10 * time.Second, Instance: "i"}
+		s := &SelfScrape{Gatherer: reg, Appender: store, Storage: engine.Queryable(), Lookback: 5 * time.Minute, Interval: 10 * time.Second,
+			Instance: "i", Node: topology.Standalone{}}
 		present := func() (names []string) {
 			res, err := engine.Instant(t.Context(), "invalid", time.Now(), query.QueryOptions{})
 			require.NoError(t, err)
@@ -174,13 +176,7 @@ func TestSelfScrapeMarksRemovedNodeAsStale(t *testing.T) {
 		require.NoError(t, err)
 		removal := time.Now().Add(15 * time.Second)
 		s := &SelfScrape{Gatherer: prometheus.NewRegistry(), Appender: store, Storage: engine.Queryable(), Lookback: 5 * time.Minute,
-			Interval: 10 * time.Second, Instance: "i", Node: "n1"}
-		s.Members = func() map[string]bool {
-			if time.Now().Before(removal) {
-				return map[string]bool{"n1": false, "n2": false, "n3": false}
-			}
-			return map[string]bool{"n1": false, "n2": false}
-		}
+			Interval: 10 * time.Second, Instance: "i", Node: leaderNode{removal: removal}}
 		go s.Run(t.Context())
 		time.Sleep(25 * time.Second)
 		res, err := engine.Instant(t.Context(), "up == 0", time.Now(), query.QueryOptions{})
@@ -202,9 +198,8 @@ func TestSelfScrapeMarksAllSeriesOnlyIfReplaced(t *testing.T) {
 			require.NoError(t, err)
 			reg := prometheus.NewRegistry()
 			reg.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "lag"}))
-			s := &SelfScrape{Gatherer: reg, Appender: store, Interval: 10 * time.Second, Instance: "i", Node: "n1"}
-			s.Down = func() map[string]string { return map[string]string{"n2": "j"} }
-			s.Replaced = func() bool { return replaced }
+			s := &SelfScrape{Gatherer: reg, Appender: store, Interval: 10 * time.Second, Instance: "i"}
+			s.Node = leaderNode{down: map[string]string{"n2": "j"}, isReplaced: replaced}
 			seriesAt := func(at time.Time) promql.Vector {
 				res, err := engine.Instant(t.Context(), `{job="strandline"}`, at, query.QueryOptions{})
 				require.NoError(t, err)
@@ -218,4 +213,29 @@ func TestSelfScrapeMarksAllSeriesOnlyIfReplaced(t *testing.T) {
 			require.Len(t, seriesAt(time.Now().Add(time.Millisecond)), remaining)
 		})
 	}
+}
+
+// leaderNode is the node n1, which leads a cluster with n2, and with n3 until its removal.
+type leaderNode struct {
+	topology.Standalone
+	down       map[string]string
+	removal    time.Time
+	isReplaced bool
+}
+
+func (leaderNode) NodeName() string          { return "n1" }
+func (n leaderNode) Down() map[string]string { return n.down }
+
+func (n leaderNode) Members() map[string]bool {
+	if time.Now().Before(n.removal) {
+		return map[string]bool{"n1": false, "n2": false, "n3": false}
+	}
+	return map[string]bool{"n1": false, "n2": false}
+}
+
+func (n leaderNode) CheckWrite() error {
+	if n.isReplaced {
+		return model.ErrReadOnly
+	}
+	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // seriesKeys is the set of series that a SelfScrape may have stored, and has not marked as stale.
@@ -66,16 +67,15 @@ const markTimeout = 5 * time.Second
 // read their last values for Lookback, and take their end for an outage during which alerts must not resolve.
 // It ignores the cancellation of ctx.
 func (s *SelfScrape) markReplaced(ctx context.Context, now time.Time, live seriesKeys) error {
-	if s.Replaced == nil || !s.Replaced() {
+	isReplaced := s.isOwn() && s.Node.CheckWrite() != nil
+	if !isReplaced {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markTimeout)
 	defer cancel()
 	ended := slices.Collect(maps.Keys(live))
-	if s.Down != nil {
-		for node, instance := range s.Down() {
-			ended = append(ended, string(model.AppendKey(nil, upOf(s.targetOf(instance, node)))))
-		}
+	for node, instance := range s.downNodes() {
+		ended = append(ended, string(model.AppendKey(nil, upOf(s.targetOf(instance, node)))))
 	}
 	return s.mark(ctx, ended, now.UnixMilli()+1) // The last scrape can have been in this millisecond.
 }
@@ -102,13 +102,13 @@ func (s *SelfScrape) mark(ctx context.Context, ended []string, t int64) error {
 // markRemoved stores a stale marker for the up series of each known node that is no longer a member, and updates known.
 // Every node does this, because the one that has reported the removed node as down may have stopped.
 func (s *SelfScrape) markRemoved(ctx context.Context, now time.Time, known map[string]bool) error {
-	if s.Members == nil || s.Storage == nil {
+	if !s.isOwn() || !topology.InCluster(s.Node) || s.Storage == nil {
 		return nil
 	}
-	members := s.Members()
+	members := s.Node.Members()
 	maps.Copy(known, members)
 	for node := range known {
-		if _, isMember := members[node]; isMember || node == s.Node {
+		if _, isMember := members[node]; isMember || node == s.Node.NodeName() {
 			continue
 		}
 		keys, err := s.upSeries(ctx, node, now)

@@ -32,6 +32,8 @@ import (
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -66,15 +68,16 @@ type body struct {
 	Alerts   []outbox.Alert
 }
 
-// node is a service and its Assignment.
+// node is a service and its lease.
 type node struct {
+	topology.SoleLease
 	*Service
 	leads   atomic.Bool
 	changed chan struct{}
 	manager *rules.Manager // nil if the test has supplied Options.Manager
 }
 
-func (n *node) Grant() uint64 {
+func (n *node) Grant(uint64) uint64 {
 	if n.leads.Load() {
 		return 1
 	}
@@ -151,7 +154,7 @@ func (w *world) open(leads bool, change func(*Options)) *node {
 	n := &node{changed: make(chan struct{}, 1)}
 	n.leads.Store(leads)
 	log := slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	o := &Options{Store: w.store, Query: rules.EngineQuery(w.engine, "alerts"), Parser: w.engine.Parser(), Assignment: n, Logger: log, Audit: log,
+	o := &Options{Store: w.store, Query: rules.EngineQuery(w.engine, "alerts"), Parser: w.engine.Parser(), Node: topologytest.Node{Lease: n}, Logger: log, Audit: log,
 		Webhook: webhook.Options{Resolver: w.net, Dialer: w.net, Logger: log, Random: func() float64 { return 0 }}}
 	if change != nil {
 		change(o)
@@ -359,7 +362,7 @@ func TestDowntimeDoesNotResolveSubscription(t *testing.T) {
 				w.t.Fatal(err)
 			}
 			ctx, cancel := context.WithCancel(w.t.Context())
-			go o.Outages.Watch(ctx, clock.Real{}, func(context.Context) error { return nil })
+			go o.Outages.Watch(ctx, clock.Real{}, topology.Standalone{}, func(context.Context) error { return nil })
 			n = w.open(true, func(o *Options) { o.Manager = m })
 			return n, func() {
 				cancel()
@@ -679,7 +682,7 @@ func TestOutageDoesNotResolveSubscription(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var down atomic.Bool
 		outages := &rules.Outages{Tolerance: time.Hour, Grace: 10 * time.Minute}
-		go outages.Watch(w.t.Context(), clock.Real{}, func(context.Context) error {
+		go outages.Watch(w.t.Context(), clock.Real{}, topology.Standalone{}, func(context.Context) error {
 			if down.Load() {
 				return model.ErrReadOnly
 			}

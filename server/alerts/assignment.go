@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -41,6 +42,9 @@ func (s *Service) follow(ctx context.Context) {
 		s.hooks.Stop()
 	}
 	defer withdraw()
+
+	roleChanged := s.o.Node.WatchActive()
+	granted := s.o.Node.Work(topology.Subscriptions).Changed()
 	var grant uint64
 	var tracked map[string]*assigned
 	for outdated := true; ; {
@@ -50,7 +54,7 @@ func (s *Service) follow(ctx context.Context) {
 			s.o.Manager.TrackSubscriptions(list)
 		}
 		previous := grant
-		grant = s.o.Assignment.Grant()
+		grant = s.grant()
 		if previous != 0 && grant != previous { // Another node may have changed the stored state meanwhile.
 			withdraw()
 		}
@@ -67,7 +71,8 @@ func (s *Service) follow(ctx context.Context) {
 		case <-changed:
 			outdated = true
 		case <-queued:
-		case <-s.o.Assignment.Changed():
+		case <-roleChanged:
+		case <-granted:
 		}
 	}
 }

@@ -6,25 +6,29 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
-type testAssignment struct {
+type testLease struct {
+	topology.SoleLease
 	grant   atomic.Uint64
 	changed chan struct{}
 }
 
-func (a *testAssignment) Grant() uint64            { return a.grant.Load() }
-func (a *testAssignment) Changed() <-chan struct{} { return a.changed }
+func (a *testLease) Grant(uint64) uint64      { return a.grant.Load() }
+func (a *testLease) Changed() <-chan struct{} { return a.changed }
 
 // Another node may have changed the state between two grants, even if this one never saw the interruption.
 func TestNewGrantRestartsSubscriptions(t *testing.T) {
 	inBubble(t, func(w *world) {
-		assignment := &testAssignment{changed: make(chan struct{})}
-		n := w.open(false, func(o *Options) { o.Assignment = assignment })
+		lease := &testLease{changed: make(chan struct{})}
+		n := w.open(false, func(o *Options) { o.Node = topologytest.Node{Lease: lease} })
 		id := w.subscribe(n, subscribe)
 		runningUnder := func(grant uint64) *assigned {
-			assignment.grant.Store(grant)
-			assignment.changed <- struct{}{}
+			lease.grant.Store(grant)
+			lease.changed <- struct{}{}
 			synctest.Wait()
 			n.mu.Lock()
 			defer n.mu.Unlock()

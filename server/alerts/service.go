@@ -20,28 +20,12 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Store holds alert subscriptions and their queued messages.
 type Store model.WatchableRecordStore
-
-// Assignment grants all subscriptions to one node of a cluster. Its methods are called concurrently.
-type Assignment interface {
-	// Grant returns 0 unless this node may evaluate the subscriptions, and a different number after each interruption.
-	Grant() uint64
-	// Changed receives a value after the result of Grant may have changed.
-	Changed() <-chan struct{}
-}
-
-// alwaysGranted is the Assignment of a standalone server.
-type alwaysGranted struct{}
-
-// Grant implements Assignment.
-func (alwaysGranted) Grant() uint64 { return 1 }
-
-// Changed implements Assignment.
-func (alwaysGranted) Changed() <-chan struct{} { return nil }
 
 // Options of a Service. Nil and zero values mean the defaults named here.
 type Options struct {
@@ -51,8 +35,9 @@ type Options struct {
 	// Manager evaluates the subscriptions, and must be closed after the Service. It is required.
 	Manager *rules.Manager
 	// Catalog, if set, has the stored rules whose webhook messages the Service also delivers.
-	Catalog    *rules.Catalog
-	Assignment Assignment // nil: always this node
+	Catalog *rules.Catalog
+	// Node must be active, and have the lease on the subscriptions, to evaluate them. Default: a standalone server.
+	Node topology.Node
 
 	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it is nil, the subscriptions of teams
 	// are suspended.
@@ -69,8 +54,8 @@ type Options struct {
 
 // EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
-	if o.Assignment == nil {
-		o.Assignment = alwaysGranted{}
+	if o.Node == nil {
+		o.Node = topology.Standalone{}
 	}
 	if o.AccessOf == nil {
 		o.AccessOf = (*auth.Authenticator)(nil).AccessOf
@@ -158,7 +143,15 @@ func (s *Service) Dispatcher() *webhook.Dispatcher { return s.hooks }
 // HasSubscriptions reports whether any team has a subscription.
 func (s *Service) HasSubscriptions() bool { return len(s.o.Store.Records(prefixAll)) > 0 }
 
-func (s *Service) leads() bool { return s.o.Assignment.Grant() != 0 }
+func (s *Service) leads() bool { return s.grant() != 0 }
+
+// grant returns 0 unless this node may evaluate the subscriptions, and a different number after another node may have.
+func (s *Service) grant() uint64 {
+	if !s.o.Node.Active() { // The primary calls the webhooks.
+		return 0
+	}
+	return s.o.Node.Work(topology.Subscriptions).Grant(0)
+}
 
 func decode(rec *model.Record) (*Subscription, error) {
 	sub := &Subscription{}

@@ -139,11 +139,11 @@ func (a *API) serve(rc *fasthttp.RequestCtx, rt *Route) {
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	if a.opts.Age != nil && len(rc.Response.Header.Peek(headerStaleness)) > 0 {
-		tellAge(rc, a.opts.Age(ctx))
+	if len(rc.Response.Header.Peek(headerStaleness)) > 0 {
+		tellAge(rc, a.opts.Node.Age(ctx))
 	}
 	if ans != nil {
-		ans.warnings = append(ans.warnings, a.opts.Warnings(ctx)...)
+		ans.warnings = append(ans.warnings, a.opts.Node.Warnings(ctx)...)
 	}
 	if err == nil && ans == nil {
 		rc.SetStatusCode(fasthttp.StatusNoContent)

@@ -24,6 +24,8 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // fasthttp keeps two tickers of its own for the life of the process.
@@ -254,6 +256,18 @@ func TestTimeoutAndKill(t *testing.T) {
 	}
 }
 
+// agedNode reports one age of the data before a read, and another after it.
+type agedNode struct {
+	topology.Standalone
+	before, after time.Duration
+}
+
+func (n agedNode) Sync(ctx context.Context, _ topology.Freshness) (context.Context, time.Duration, error) {
+	return ctx, n.before, nil
+}
+
+func (n agedNode) Age(context.Context) time.Duration { return n.after }
+
 // TestStalenessHeader: an answer says how old it may be, unless nobody knows.
 //
 //tier:long
@@ -264,9 +278,7 @@ func TestStalenessHeader(t *testing.T) {
 	}{
 		{1500 * time.Millisecond, 1500 * time.Millisecond, "1.500"}, {0, 0, "0.000"}, {-1, -1, ""}, {time.Second, 2 * time.Second, "2.000"}, {time.Second, -1, ""},
 	} {
-		f := newFixture(t, &api.Options{Consistency: "stale", Sync: func(ctx context.Context, _ api.Freshness) (context.Context, time.Duration, error) {
-			return ctx, c.age, nil
-		}, Age: func(context.Context) time.Duration { return c.after }})
+		f := newFixture(t, &api.Options{Node: agedNode{before: c.age, after: c.after}})
 		res, err := f.client.Get("http://x/api/v1/query?query=1&partial=true")
 		if err != nil {
 			t.Fatal(err)
@@ -283,11 +295,11 @@ func TestStalenessHeader(t *testing.T) {
 // TestWhatIsSynced: a read of metadata waits for nothing else.
 func TestWhatIsSynced(t *testing.T) {
 	for path, want := range map[string]bool{"metadata?partial=true": true, "labels?partial=true": false, "query?query=1&partial=true": false} {
-		var got api.Freshness
-		f := newFixture(t, &api.Options{Sync: func(ctx context.Context, w api.Freshness) (context.Context, time.Duration, error) {
+		var got topology.Freshness
+		f := newFixture(t, &api.Options{Node: topologytest.Node{OnSync: func(_ context.Context, w topology.Freshness) error {
 			got = w
-			return ctx, 0, nil
-		}})
+			return nil
+		}}})
 		res, err := f.client.Get("http://x/api/v1/" + path)
 		if err != nil {
 			t.Fatal(err)
@@ -303,7 +315,7 @@ func TestWhatIsSynced(t *testing.T) {
 
 // TestPartialRequestsBypassCaches: whether data is omitted is known only after it has been read.
 func TestPartialRequestsBypassCaches(t *testing.T) {
-	f := newFixture(t, &api.Options{Consistency: "stale"})
+	f := newFixture(t, &api.Options{Consistency: topology.Stale})
 	for uri, want := range map[string]bool{"/": false, "/?partial=true": true} {
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI(uri)
@@ -316,10 +328,10 @@ func TestPartialRequestsBypassCaches(t *testing.T) {
 // TestRoutesWithoutWarnings: routes whose responses cannot carry warnings must not accept outdated data.
 func TestRoutesWithoutWarnings(t *testing.T) {
 	var got atomic.Bool
-	f := newFixture(t, &api.Options{Sync: func(ctx context.Context, w api.Freshness) (context.Context, time.Duration, error) {
+	f := newFixture(t, &api.Options{Node: topologytest.Node{OnSync: func(_ context.Context, w topology.Freshness) error {
 		got.Store(w.NoWarnings)
-		return ctx, 0, model.ErrUnavailable
-	}})
+		return model.ErrUnavailable
+	}}})
 	for request, want := range map[string]bool{
 		"GET /api/v1/query": false, "GET /api/v1/series": false, "GET /api/v1/search/label_names": false,
 		"GET /api/v1/export": true, "POST /api/v1/read": true, "GET /federate": true,

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // revisedStore reports that everything has changed after each write.
@@ -35,13 +36,21 @@ func (s *revisedStore) write(t *testing.T, instance string, v float64) {
 	s.revision++
 }
 
+// warningNode reports the same omissions for every read.
+type warningNode struct {
+	topology.Standalone
+	warnings *[]string
+}
+
+func (n warningNode) Warnings(context.Context) []string { return *n.warnings }
+
 // A cached response is sent only to requests that would otherwise get the same bytes.
 func TestCachedResponses(t *testing.T) {
 	s := &revisedStore{Store: querytest.New()}
 	e, err := query.New(s, &query.Options{CacheBytes: 1 << 20})
 	require.NoError(t, err)
 	var warnings []string
-	a := api.New(s, e, &api.Options{GzipMinBytes: 1, Warnings: func(context.Context) []string { return warnings }})
+	a := api.New(s, e, &api.Options{GzipMinBytes: 1, Node: warningNode{warnings: &warnings}})
 	request := func(params, accept string) string {
 		var rc fasthttp.RequestCtx
 		rc.Request.SetRequestURI("/api/v1/query_range?query=m&start=0&step=15&" + params)

@@ -59,7 +59,7 @@ func (a *API) activeQueries(ctx context.Context, _ *form) (*answer, error) {
 		list = append(list, x)
 	}
 	slices.SortStableFunc(list, func(x, y activeQuery) int { return x.Since.Compare(y.Since) })
-	return reflected(activeQueryList{a.opts.Node, list}), nil
+	return reflected(activeQueryList{a.opts.Node.NodeName(), list}), nil
 }
 
 // sourceRequest is the kind of the reads that do not evaluate PromQL.
@@ -120,5 +120,5 @@ func (a *API) topQueries(ctx context.Context, f *form) (*answer, error) {
 	for i, q := range found {
 		list[i] = topQuery{q.Expr, q.Source, q.Count, q.Took.Seconds(), q.Series, q.Samples}
 	}
-	return reflected(topQueryList{a.opts.Node, since.UTC(), list}), nil
+	return reflected(topQueryList{a.opts.Node.NodeName(), since.UTC(), list}), nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -26,7 +27,7 @@ func TestActiveQueriesAndKill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := api.New(s, e, &api.Options{Clock: c, Node: "n1"})
+	a := api.New(s, e, &api.Options{Clock: c, Node: topologytest.Node{Name: "n1"}})
 	run := func(method, uri string) (int, string) {
 		var rc fasthttp.RequestCtx
 		rc.Request.Header.SetMethod(method)

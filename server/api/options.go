@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -61,21 +61,13 @@ type Options struct {
 	RenamedReplicaLabel func(context.Context) (string, error)
 	// Gatherer has the server's own metrics. Default: none.
 	Gatherer prometheus.Gatherer
-	// Sync returns once the data is as fresh as a request wants it, a context to read it
-	// with, and how old it is at most, negative if nobody knows. Nil: it always is.
-	Sync func(ctx context.Context, w Freshness) (context.Context, time.Duration, error)
-	// Age tells how old at most the data is that a read with a context of Sync has seen,
-	// negative if nobody knows. Nil: as Sync said.
-	Age func(context.Context) time.Duration
-	// Warnings tells what a read with a context of Sync left out. Default: what is damaged.
-	Warnings func(context.Context) []string
+	// Node makes the data as fresh as a request requires, and reports what a read has omitted. Default: a standalone server.
+	Node topology.Node
 	// InView returns the context and the expression with which a query is evaluated, and additional warnings. It implements
 	// the parameter rule_view. Default: ctx and the parameter query.
 	InView func(ctx context.Context, p Params) (_ context.Context, expr string, warnings []string, _ error)
 	// Consistency is the level of requests that name none. Default: stale.
-	Consistency string
-	// Node is the name of this node in a cluster; "": it is a single one.
-	Node string
+	Consistency topology.Level
 	// PendingDeletes, if set, returns the number of deletions that have not been purged, and the maximum. Clients
 	// with a scope can then use only a share of it.
 	PendingDeletes func() (pending, limit int)
@@ -95,16 +87,6 @@ type Options struct {
 	// Routes are the routes that the OpenAPI document describes, usually from server.Server.Routes. Default: those
 	// of API.Routes.
 	Routes []Route
-}
-
-// Freshness is what a request asks of the data it reads.
-type Freshness struct {
-	Level        string        // stale, leader or linearizable
-	MaxStaleness time.Duration // 0: any age
-	Applied      model.Applied // writes that it must see
-	Partial      bool          // parts that are damaged or can't be reached may be left out
-	Metadata     bool          // it reads the metadata of metrics and nothing else
-	NoWarnings   bool          // the response cannot carry warnings, so Partial must not accept outdated data
 }
 
 // BuildInfo describes the build.
@@ -152,11 +134,8 @@ func (o *Options) EnsureDefaults() *Options {
 	if o.Version.GoVersion == "" {
 		o.Version.GoVersion = runtime.Version()
 	}
-	if o.Consistency == "" {
-		o.Consistency = "stale"
-	}
-	if o.Warnings == nil {
-		o.Warnings = model.Omitted
+	if o.Node == nil {
+		o.Node = topology.Standalone{}
 	}
 	if o.Config == nil {
 		o.Config = func() string { return "" }

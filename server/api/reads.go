@@ -50,7 +50,7 @@ type activeRead struct {
 
 func (a *API) readsStatus(context.Context, *form) (*answer, error) {
 	s, now := a.opts.Budget.Status(), a.opts.Clock.Now()
-	out := readsStatus{Node: a.opts.Node, Slots: s.Slots, Failures: readFailures(s.Failures), Clients: []clientUsage{}, Reads: []activeRead{}}
+	out := readsStatus{Node: a.opts.Node.NodeName(), Slots: s.Slots, Failures: readFailures(s.Failures), Clients: []clientUsage{}, Reads: []activeRead{}}
 	if s.Capacity < math.MaxInt64 {
 		out.CapacityBytes = s.Capacity
 	}

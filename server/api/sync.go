@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // Headers of reads that follow writes.
@@ -29,9 +30,9 @@ func (a *API) Fresh(ctx context.Context, rc *fasthttp.RequestCtx) (context.Conte
 	if err != nil {
 		return ctx, false, err
 	}
-	asked := w.Level != "stale" || w.MaxStaleness > 0 || len(w.Applied) > 0 || w.Partial
+	asked := w.Level != topology.Stale || w.MaxStaleness > 0 || len(w.Applied) > 0 || w.Partial
 	ctx, err = a.await(ctx, rc, w)
-	return ctx, asked || len(a.opts.Warnings(ctx)) > 0, err
+	return ctx, asked || len(a.opts.Node.Warnings(ctx)) > 0, err
 }
 
 // sync waits until the data, or the metadata alone, is as fresh as the request asks for, and
@@ -47,16 +48,15 @@ func (a *API) sync(ctx context.Context, f *form, r *Route) (context.Context, err
 	return a.await(ctx, f.rc, w)
 }
 
-func (a *API) freshness(f *form) (Freshness, error) {
-	w := Freshness{Level: f.Get("consistency")}
-	switch w.Level {
-	case "":
-		w.Level = a.opts.Consistency
-	case "stale", "leader", "linearizable":
-	default:
-		return w, badParam(errors.New("expected stale, leader or linearizable"), "consistency")
+// freshness returns the requirements of a request.
+func (a *API) freshness(f *form) (w topology.Freshness, err error) {
+	w.Level = a.opts.Consistency
+	if name := f.Get("consistency"); name != "" {
+		if w.Level, err = topology.ParseLevel(name); err != nil {
+			return w, badParam(errors.New("expected stale, leader or linearizable"), "consistency")
+		}
 	}
-	var err error
+
 	if s := f.Get("max_staleness"); s != "" {
 		if w.MaxStaleness, err = parseDuration(s); err == nil && w.MaxStaleness <= 0 {
 			err = errors.New("must be positive")
@@ -80,17 +80,16 @@ func (a *API) freshness(f *form) (Freshness, error) {
 	return w, nil
 }
 
-func (a *API) await(ctx context.Context, rc *fasthttp.RequestCtx, w Freshness) (context.Context, error) {
+func (a *API) await(ctx context.Context, rc *fasthttp.RequestCtx, w topology.Freshness) (context.Context, error) {
 	if w.Partial {
-		if ctx = model.AllowOmissions(ctx); w.NoWarnings {
+		ctx = model.AllowOmissions(ctx)
+		if w.NoWarnings {
 			ctx = model.RequireObjects(ctx)
 		}
 	}
-	if a.opts.Sync == nil {
-		return ctx, nil
-	}
-	ctx, age, err := a.opts.Sync(ctx, w)
-	if err == nil && w.Level == "stale" {
+
+	ctx, age, err := a.opts.Node.Sync(ctx, w)
+	if err == nil && w.Level == topology.Stale {
 		tellAge(rc, age)
 	}
 	return ctx, err

@@ -73,9 +73,9 @@ func (c *Collector) newScraper(o *Options) *scraper.Scraper {
 	options := scraper.Options{
 		Appender:          o.Ingest,
 		StoredKey:         o.Ingest.KeyAfterRelabeling,
-		Paused:            o.Paused,
+		ConfigWarnings:    o.ConfigWarnings,
 		Dial:              o.Dial,
-		Node:              o.Settings.ClusterNode,
+		Node:              o.Node,
 		UserAgent:         o.UserAgent,
 		StateFile:         filepath.Join(o.Settings.Data, "scrape-targets.json"),
 		MemoryBytes:       o.ScrapeMemoryBytes,
@@ -89,12 +89,6 @@ func (c *Collector) newScraper(o *Options) *scraper.Scraper {
 	if o.Appender != nil {
 		options.Storage = o.Storage
 		options.DirectAppender = o.Appender
-	}
-	if o.Cluster != nil {
-		options.Cluster = o.Cluster
-		options.Placement = o.Placement
-		options.Now = o.Cluster.Now
-		options.Unavailable = o.Cluster.UnavailableSeries
 	}
 	return scraper.New(options)
 }

@@ -24,7 +24,7 @@ func newConsumer(o *Options) (*kafka.Consumer, error) {
 		MaxBodyBytes: settings.MaxBodyBytes,
 		Clustered:    settings.ClusterNode != "",
 		MemoryBytes:  o.KafkaMemoryBytes,
-		Paused:       o.Paused,
+		Paused:       func() bool { return !o.Node.Active() },
 		Ingest:       o.Ingest,
 		OTLP:         o.OTLP,
 		Logger:       o.Logger,

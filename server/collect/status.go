@@ -26,7 +26,7 @@ func (c *Collector) Calls() []httpjson.CallHandler { return c.scraper.Calls() }
 func (c *Collector) Starting() bool { return c.scraper.Starting() }
 
 // Synchronized reports whether this node knows all targets, Alertmanagers and Kubernetes objects, so that the absence
-// of one is meaningful. It ignores the incomplete sources of [Cluster.OfferUnits] that have failed. It does not block.
+// of one is meaningful. It ignores the incomplete sources of its offer that have failed. It does not block.
 func (c *Collector) Synchronized() bool { return c.scraper.Synchronized() }
 
 // DiscoveryProblem names a source of service discovery that should have synchronized and has not, or returns "". It

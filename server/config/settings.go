@@ -6,7 +6,11 @@ import (
 	"slices"
 	"time"
 
+	sizes "github.com/alecthomas/units"
+	commonmodel "github.com/prometheus/common/model"
+
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/defaults"
 )
 
 // Setting describes one setting: a flag and YAML key of the same name.
@@ -151,21 +155,24 @@ func storing() []Setting {
 		{Name: "index-cache-bytes", Type: "size", Default: "0", Help: "Maximum size of the cache for recently read parts of block indexes. 0 means 1/16 of the memory limit, up to 128MiB.", set: size(func(c *Config) *int64 { return &c.IndexCacheBytes }, 0)},
 		{Name: "max-future", Type: "duration|auto", Default: "auto", Help: "Maximum time by which a sample's timestamp may be ahead of the server's clock. `auto` is 10m for live samples, and no limit for imports. A duration applies to both, and 0 means no limit.", set: maxFuture},
 		{Name: "shards", Type: "int|auto", Default: "auto", Help: "Number of shards (hash partitions) in a new data directory. `auto` is 8, or at least four per node in a new cluster of more than three nodes. A node that joins a cluster then adopts its number. It has no effect on an existing directory; use `strandline cluster split` to add shards.", set: shards},
-		{Name: "scrub-rate", Type: "size", Default: "1MiB", Help: "Rate, in bytes per second, at which blocks are read in the background to detect corruption. A cluster reads the same amount again to compare replicas. 0 disables scrubbing.", set: size(func(c *Config) *int64 { return &c.ScrubRate }, 0)},
+		{Name: "scrub-rate", Type: "size", Default: sizes.Base2Bytes(defaults.ScrubRate).String(), Help: "Rate, in bytes per second, at which blocks are read in the background to detect corruption. A cluster reads the same amount again to compare replicas. 0 disables scrubbing.", set: size(func(c *Config) *int64 { return &c.ScrubRate }, 0)},
 		{Name: "min-free-bytes", Type: "size|auto", Default: "auto", Help: "Free disk space below which writes are rejected. `auto` is 256MiB, or an eighth of a file system smaller than 2GiB. 0 disables the check.", set: minFreeBytes},
 	}
 }
 
 func querying() []Setting {
 	return []Setting{
-		{Name: "query-timeout", Type: "duration", Default: "2m", Help: "Maximum duration of a query, including time in the queue.", set: duration(func(c *Config) *time.Duration { return &c.QueryTimeout }, false)},
+		{Name: "query-timeout", Type: "duration", Default: durationText(defaults.QueryTimeout), Help: "Maximum duration of a query, including time in the queue.", set: duration(func(c *Config) *time.Duration { return &c.QueryTimeout }, false)},
 		{Name: "query-max-samples", Type: "int", Default: "50000000", Help: "Maximum number of samples that a query can hold in memory at one time.", set: count(func(c *Config) *int { return &c.QueryMaxSamples }, 1, math.MaxInt32)},
 		{Name: "query-max-series", Type: "int", Default: "0", Help: "Maximum number of series that one selector can match. 0 means no limit.", set: count(func(c *Config) *int { return &c.QueryMaxSeries }, 0, math.MaxInt32)},
 		{Name: "query-max-concurrent", Type: "int", Default: "20", Help: "Maximum number of concurrent queries. Up to ten times as many can wait in the queue.", set: count(func(c *Config) *int { return &c.QueryMaxConcurrent }, 1, 1<<16)},
-		{Name: "query-lookback-delta", Type: "duration", Default: "5m", Help: "Maximum time that a query looks back for the latest sample of a series.", set: duration(func(c *Config) *time.Duration { return &c.QueryLookbackDelta }, false)},
+		{Name: "query-lookback-delta", Type: "duration", Default: durationText(defaults.Lookback), Help: "Maximum time that a query looks back for the latest sample of a series.", set: duration(func(c *Config) *time.Duration { return &c.QueryLookbackDelta }, false)},
 		{Name: "promql-features", Type: "list", List: true, Help: "PromQL features to enable, named as in Prometheus' `--enable-feature`, such as `promql-experimental-functions`.", set: texts(func(c *Config) *[]string { return &c.PromQLFeatures }, query.CheckFeature)},
-		{Name: "replica-label", Type: "string", Default: "__replica__", Help: "Label that distinguishes the replicas of an HA pair. Queries merge their series into one, without gaps when a replica is down. The Prometheus Operator's `prometheus_replica` is stored as this label. If empty, HA deduplication is disabled.", set: text(func(c *Config) *string { return &c.ReplicaLabel }, true)},
+		{Name: "replica-label", Type: "string", Default: defaults.ReplicaLabel, Help: "Label that distinguishes the replicas of an HA pair. Queries merge their series into one, without gaps when a replica is down. The Prometheus Operator's `prometheus_replica` is stored as this label. If empty, HA deduplication is disabled.", set: text(func(c *Config) *string { return &c.ReplicaLabel }, true)},
 		{Name: "query-max-response-bytes", Type: "size", Default: "256MiB", Help: "Maximum size of a query response before compression.", set: size(func(c *Config) *int64 { return &c.QueryMaxResponseBytes }, 1024)},
 		{Name: "query-cache-bytes", Type: "size", Default: "256MiB", Help: "Maximum size of the query cache, which lets repeated queries reuse their label work and compute only new or changed steps. 0 disables the cache. If it is not set, it is at most 1/16 of the memory limit.", set: size(func(c *Config) *int64 { return &c.QueryCacheBytes }, 0)},
 	}
 }
+
+// durationText returns a default in the form in which users write it, such as "5m".
+func durationText(d time.Duration) string { return commonmodel.Duration(d).String() }

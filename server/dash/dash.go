@@ -171,7 +171,7 @@ func (d *Dash) compute(rc *fasthttp.RequestCtx, synced context.Context, req *req
 		}
 
 		slices.Sort(warnings)
-		warnings = append(slices.Compact(warnings), d.o.Warnings(synced)...)
+		warnings = append(slices.Compact(warnings), d.o.Node.Warnings(synced)...)
 		if req.isCSV {
 			err = e.finishCSV(warnings)
 		} else {

@@ -24,6 +24,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -440,6 +441,16 @@ func TestSynced(t *testing.T) {
 	}
 }
 
+// partialNode omits a shard from the reads that allow it.
+type partialNode struct{ topology.Standalone }
+
+func (partialNode) Warnings(ctx context.Context) []string {
+	if ctx.Value(syncedKey{}) == "true" {
+		return []string{`shards [3] are <missing>`}
+	}
+	return nil
+}
+
 // TestWarnings: what an answer lacks is told, in those kept for others too, and only to
 // those who take such an answer.
 func TestWarnings(t *testing.T) {
@@ -447,12 +458,7 @@ func TestWarnings(t *testing.T) {
 		Fresh: func(ctx context.Context, rc *fasthttp.RequestCtx) (context.Context, bool, error) {
 			return context.WithValue(ctx, syncedKey{}, string(rc.QueryArgs().Peek("partial"))), false, nil
 		},
-		Warnings: func(ctx context.Context) []string {
-			if ctx.Value(syncedKey{}) == "true" {
-				return []string{`shards [3] are <missing>`}
-			}
-			return nil
-		},
+		Node: partialNode{},
 	})
 	f.add(t, "m", time.Second, 1, nil)
 	for path, name := range map[string]string{dash.PathRealtime: "metrics", dash.PathHistorical: "metric"} {

@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -39,8 +39,8 @@ type Options struct {
 	// whose values a read with it must have, and reports whether it asked for anything.
 	// Nil: there is nothing to wait for.
 	Fresh func(context.Context, *fasthttp.RequestCtx) (context.Context, bool, error)
-	// Warnings tells what a read with a context of Fresh left out. Default: what is damaged.
-	Warnings func(context.Context) []string
+	// Node reports what a read with a context of Fresh has omitted. Default: a standalone server.
+	Node topology.Node
 	// Ready returns nil when the server is in good health. Nil: it always is.
 	Ready func() error
 	// WatchInterval is the time between looks at a waiting client's connection. Default 100ms.
@@ -70,8 +70,8 @@ func (o *Options) EnsureDefaults() *Options {
 			return ctx, false, nil
 		}
 	}
-	if o.Warnings == nil {
-		o.Warnings = model.Omitted
+	if o.Node == nil {
+		o.Node = topology.Standalone{}
 	}
 	if o.Ready == nil {
 		o.Ready = func() error { return nil }

@@ -96,12 +96,9 @@ func (s *teamService) serveList(rc *fasthttp.RequestCtx) error {
 
 // catchUp lets a client behind a load balancer read a dashboard that it has just saved on another node.
 func (s *Service) catchUp() {
-	if s.o.Sync == nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), syncTimeout)
 	defer cancel()
-	_ = s.o.Sync(ctx) // Dashboards must also open without a quorum.
+	_ = s.o.Node.SyncMetadata(ctx) // Dashboards must also open without a quorum.
 }
 
 func (s *teamService) serveGet(rc *fasthttp.RequestCtx) error {

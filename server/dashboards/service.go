@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // Options of a Service. Nil and zero values mean the defaults named here.
@@ -30,8 +31,8 @@ type Options struct {
 	// Export writes a dashboard, with its id, for another product. Its errors wrap ErrBadDashboard.
 	// Required.
 	Export func(id string, d *Dashboard) ([]byte, []Note, error)
-	// Sync waits until Store has the changes that other nodes have acknowledged. Nil: it always does.
-	Sync func(context.Context) error
+	// Node lets a request wait for the changes that other nodes have acknowledged. Default: a standalone server.
+	Node topology.Node
 }
 
 // Service knows all dashboards: those that are shipped, files and stored ones. Where some have the
@@ -72,7 +73,11 @@ func New(o *Options) (*Service, error) {
 	if o == nil || o.Store == nil || o.Import == nil || o.Export == nil {
 		return nil, fmt.Errorf("%w: Store, Import and Export are required", ErrBadOptions)
 	}
+
 	s := &Service{o: *o}
+	if o.Node == nil {
+		s.o.Node = topology.Standalone{}
+	}
 	s.mu.stored = map[string]map[string]entry{}
 	s.SetFolder(o.Folder)
 	if err := s.SetShipped(o.Shipped); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // fixture is a service with an empty folder and store.
@@ -342,13 +343,13 @@ func TestPaths(t *testing.T) {
 
 func TestGetWaitsForOtherNodes(t *testing.T) {
 	f := newFixture(t)
-	f.s.o.Sync = func(ctx context.Context) error {
+	f.s.o.Node = topologytest.Node{OnSyncMetadata: func(ctx context.Context) error {
 		_, err := f.s.ofTeam("").save(ctx, "shop", "", []byte("title: Shop"))
 		return err
-	}
+	}}
 	if got := f.ask(200, "GET", "/shop", "").Data.Dashboard.Title; got != "Shop" {
 		t.Errorf("the title that another node has saved is %q, want Shop", got)
 	}
-	f.s.o.Sync = func(context.Context) error { return context.DeadlineExceeded }
+	f.s.o.Node = topologytest.Node{OnSyncMetadata: func(context.Context) error { return context.DeadlineExceeded }}
 	f.ask(200, "GET", "/shop", "")
 }

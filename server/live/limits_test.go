@@ -19,9 +19,8 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
-	dto "github.com/prometheus/client_model/go"
-
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -395,14 +394,14 @@ func TestComingAndGoing(t *testing.T) {
 
 func TestAppliedIsWaitedFor(t *testing.T) {
 	reached := make(chan model.Applied, 1)
-	f := newFixture(t, &Options{SyncTimeout: 50 * time.Millisecond, Sync: func(ctx context.Context, a model.Applied) error {
+	f := newFixture(t, &Options{SyncTimeout: 50 * time.Millisecond, Node: syncingNode(func(ctx context.Context, a model.Applied) error {
 		if a[0].Index == 12 {
 			reached <- a
 			return nil
 		}
 		<-ctx.Done()
 		return ctx.Err()
-	}})
+	})})
 	c := f.dial(PathLive, nil)
 	c.send(`{"op":"subscribe","id":"a","query":"m","applied":"3:12"}`)
 	c.next(frame.Ack)

@@ -2,7 +2,6 @@ package live
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // Options of a Server. Nil and zero values mean the defaults named here.
@@ -37,8 +36,8 @@ type Options struct {
 	// Writers is how many connections are written to at a time. Default: twice the CPUs,
 	// from 4 to 16, because each may use a megabyte for compression.
 	Writers int
-	// Sync waits until this node has applied what the token says. Nil: it has.
-	Sync func(context.Context, model.Applied) error
+	// Node lets a subscription wait for the write that its "applied" token names. Default: a standalone server.
+	Node topology.Node
 	// Access returns a function that tells whether who sent the request may still be served.
 	// See Recheck. Nil: always.
 	Access func(*fasthttp.RequestCtx) func() bool
@@ -53,6 +52,9 @@ type Options struct {
 func (o *Options) EnsureDefaults() *Options {
 	if o == nil {
 		o = &Options{}
+	}
+	if o.Node == nil {
+		o.Node = topology.Standalone{}
 	}
 	o.MaxConns = cmp.Or(o.MaxConns, 2048)
 	o.MaxSubs = cmp.Or(o.MaxSubs, 100)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestPanicClosesOnlyItsConnection(t *testing.T) {
-	f := newFixture(t, &Options{Sync: func(context.Context, model.Applied) error { panic("in a request") }})
+	f := newFixture(t, &Options{Node: syncingNode(func(context.Context, model.Applied) error { panic("in a request") })})
 	c := f.dial(PathLive, nil)
 	c.send(`{"op":"subscribe","id":"a","query":"m","applied":"0:7"}`)
 	c.closed(websocket.CloseInternalServerErr)

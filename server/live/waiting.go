@@ -8,6 +8,7 @@ import (
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // maxWaiting bounds the subscriptions of all connections that wait for a write.
@@ -30,7 +31,7 @@ func (s *Server) appliedOf(want *frame.Sub) (model.Applied, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w; use the value of the X-Strandline-Applied header of a write response", errApplied, err)
 	}
-	if s.opts.Sync == nil {
+	if !topology.InCluster(s.opts.Node) { // It has applied every write that it has acknowledged.
 		return nil, nil
 	}
 	return applied, nil
@@ -43,7 +44,9 @@ func (s *Server) sync(ctx context.Context, applied model.Applied) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.opts.SyncTimeout)
 	defer cancel()
-	return s.opts.Sync(ctx, applied)
+
+	_, _, err := s.opts.Node.Sync(ctx, topology.Freshness{Level: topology.Stale, Applied: applied, Held: true})
+	return err
 }
 
 // wait begins a subscription once the write is applied, on a goroutine of its own: the

@@ -12,6 +12,8 @@ import (
 
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // replica has applied what a test lets it.
@@ -60,9 +62,15 @@ func (r *replica) waits() int {
 	return r.waiting
 }
 
+// syncingNode returns a cluster node that waits for writes with a function.
+func syncingNode(sync func(context.Context, model.Applied) error) topology.Node {
+	return topologytest.Node{Name: "n1", OnSync: func(ctx context.Context, f topology.Freshness) error { return sync(ctx, f.Applied) }}
+}
+
 func newReplica(t *testing.T, o Options) (*replica, *fixture) {
 	r := &replica{changed: make(chan struct{})}
-	o.Sync, o.SyncTimeout = r.sync, patience
+	o.Node = syncingNode(r.sync)
+	o.SyncTimeout = patience
 	return r, newFixture(t, &o)
 }
 

@@ -28,7 +28,7 @@ func (s *Service) Apply(ctx context.Context, p *Push) error {
 
 	// A node that is behind would find nothing to delete. For a push, the guard of the record detects that.
 	if p.mode == DeleteGroup {
-		if err := s.sync(ctx); err != nil {
+		if err := s.o.Node.SyncMetadata(ctx); err != nil {
 			return err
 		}
 	}

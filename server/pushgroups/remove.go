@@ -13,7 +13,7 @@ import (
 // RemoveSeries removes the stored series that match any selector from their groups, if a deletion of their samples from minT to
 // maxT includes their newest one. It must precede that deletion, or a repeat would restore them. The times are Unix milliseconds.
 func (s *Service) RemoveSeries(ctx context.Context, selectors [][]*labels.Matcher, minT, maxT int64) error {
-	if err := s.sync(ctx); err != nil {
+	if err := s.o.Node.SyncMetadata(ctx); err != nil {
 		return err
 	}
 
@@ -32,7 +32,7 @@ func (s *Service) RemoveSeries(ctx context.Context, selectors [][]*labels.Matche
 // would otherwise bypass the limit of its sender.
 func (s *Service) RemovePushTime(ctx context.Context, p *Push) error {
 	// This node may not have applied the push yet.
-	if err := s.sync(ctx); err != nil {
+	if err := s.o.Node.SyncMetadata(ctx); err != nil {
 		return err
 	}
 

@@ -52,7 +52,7 @@ func (s *Service) Run(ctx context.Context) {
 // Repeat stores the samples of all groups for the slots that are due. hasWork is false if no further call is needed until
 // a group is pushed.
 func (s *Service) Repeat(ctx context.Context) (hasWork bool, _ error) {
-	if _, anyLacks := s.support(); anyLacks {
+	if _, anyLacks := s.o.Node.PushGroupSupport(); anyLacks {
 		return true, withTimeout(ctx, s.deleteAll)
 	}
 
@@ -68,7 +68,7 @@ func (s *Service) Repeat(ctx context.Context) (hasWork bool, _ error) {
 	}
 
 	// Outdated records would revive a deleted group, or replace a newer value.
-	if err := withTimeout(ctx, s.sync); err != nil {
+	if err := withTimeout(ctx, s.o.Node.SyncMetadata); err != nil {
 		return true, err
 	}
 

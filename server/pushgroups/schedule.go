@@ -1,6 +1,10 @@
 package pushgroups
 
-import "time"
+import (
+	"time"
+
+	"github.com/strandline-db/strandline/shard/model/topology"
+)
 
 // These durations are in milliseconds.
 const (
@@ -35,9 +39,9 @@ func (s *Service) schedule() schedule {
 	// A series can have no sample for almost three intervals: one after its push, and more if another node must take over.
 	interval := min(maxInterval, s.o.Lookback.Milliseconds()/4)
 	c := schedule{interval: max(1, interval/stepsPerSlot) * stepsPerSlot}
-	if s.o.Cluster != nil {
+	if topology.InCluster(s.o.Node) {
 		c.delay = min(maxClockSkew, c.interval/2)
-		c.node = s.o.Cluster.NodeName()
+		c.node = s.o.Node.NodeName()
 	}
 	return c
 }

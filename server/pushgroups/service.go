@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -32,25 +33,14 @@ type Relabeler interface {
 	StoredKeys(*scope.Scope) func(key []byte) []byte
 }
 
-// Cluster is the node on which a Service runs. Its methods are called concurrently.
-type Cluster interface {
-	NodeName() string
-	// Now is the time of this node, or that of the others if its clock is wrong.
-	Now() time.Time
-	// SyncMetadata waits until this node has all records that were written before.
-	SyncMetadata(context.Context) error
-	// PushGroupSupport reports whether all members are known to keep groups, and whether any is known not to. It does not block.
-	PushGroupSupport() (all, anyLacks bool)
-}
-
-// Options are the dependencies of a Service. All but Cluster and IsTeamRemoved are required.
+// Options are the dependencies of a Service. All but IsTeamRemoved are required.
 type Options struct {
 	Records   RecordStore
 	Appender  Appender
 	Relabeler Relabeler
-	Cluster   Cluster       // nil on a standalone server
+	Node      topology.Node
 	Lookback  time.Duration // of queries
-	Clock     clock.Clock
+	Clock     clock.Clock   // must agree with Node.Now
 	Logger    *slog.Logger
 
 	// IsTeamRemoved reports whether a team no longer exists. Its groups are then not repeated.
@@ -91,20 +81,7 @@ func (s *Service) awaitOpen(ctx context.Context) error {
 }
 
 // now returns the current time in Unix milliseconds.
-func (s *Service) now() int64 {
-	if s.o.Cluster != nil {
-		return s.o.Cluster.Now().UnixMilli()
-	}
-	return s.o.Clock.Now().UnixMilli()
-}
-
-// sync waits until this node has the changes that others have acknowledged.
-func (s *Service) sync(ctx context.Context) error {
-	if s.o.Cluster == nil {
-		return nil
-	}
-	return s.o.Cluster.SyncMetadata(ctx)
-}
+func (s *Service) now() int64 { return s.o.Clock.Now().UnixMilli() }
 
 // keyMapper finds the stored keys of groups, and prepares each scope once. It is not safe for concurrent use.
 type keyMapper struct {

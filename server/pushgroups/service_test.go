@@ -31,6 +31,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/metaowner"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -53,9 +54,9 @@ type fixture struct {
 	scans        int    // calls of AllRecords
 }
 
-func newFixture(t *testing.T) *fixture { return newNodeFixture(t, nil) }
+func newFixture(t *testing.T) *fixture { return newNodeFixture(t, topology.Standalone{}) }
 
-func newNodeFixture(t *testing.T, cluster pushgroups.Cluster) *fixture {
+func newNodeFixture(t *testing.T, node topology.Node) *fixture {
 	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Shards: 1})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
@@ -67,7 +68,7 @@ func newNodeFixture(t *testing.T, cluster pushgroups.Cluster) *fixture {
 	f.ingest, err = ingest.New(limitedStore{f}, &ingest.Options{Clock: f.clock, PushGroups: f.service})
 	require.NoError(t, err)
 
-	f.service.Open(pushgroups.Options{Records: f, Appender: f, Relabeler: f.ingest, Cluster: cluster,
+	f.service.Open(pushgroups.Options{Records: f, Appender: f, Relabeler: f.ingest, Node: node,
 		IsTeamRemoved: func(id string) bool { return id == f.removedTeam },
 		Lookback:      5 * time.Minute, Clock: f.clock, Logger: slog.New(slog.DiscardHandler)})
 	return f
@@ -387,19 +388,16 @@ func TestDeletionRemovesASeriesOnlyWithItsNewestSample(t *testing.T) {
 
 // upgradingCluster is a cluster whose members the test upgrades.
 type upgradingCluster struct {
-	clock         *clock.Manual
+	topology.Standalone
 	all, anyLacks bool
 }
 
 func (c *upgradingCluster) NodeName() string                       { return "n1" }
-func (c *upgradingCluster) Now() time.Time                         { return c.clock.Now() }
-func (c *upgradingCluster) SyncMetadata(context.Context) error     { return nil }
 func (c *upgradingCluster) PushGroupSupport() (all, anyLacks bool) { return c.all, c.anyLacks }
 
 func TestGroupsRequireAllMembers(t *testing.T) {
 	c := &upgradingCluster{}
 	f := newNodeFixture(t, c)
-	c.clock = f.clock
 
 	for _, step := range []struct {
 		name                 string

@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/recordtable"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // A node of release 0.8.0 stores a push without changing its group, so the group would repeat outdated values forever.
@@ -15,19 +16,11 @@ import (
 // deletesPerChange limits the size of one change of the records.
 const deletesPerChange = 64
 
-// support reports whether all members are known to keep groups, and whether any is known not to.
-func (s *Service) support() (all, anyLacks bool) {
-	if s.o.Cluster == nil {
-		return true, false
-	}
-	return s.o.Cluster.PushGroupSupport()
-}
-
 func (s *Service) hasProgress() bool { return progressTable.Get(s.o.Records, progressKey).Rev != 0 }
 
 // keepsGroup reports whether a push changes its group, or is only stored once.
 func (s *Service) keepsGroup(p *Push) bool {
-	all, anyLacks := s.support()
+	all, anyLacks := s.o.Node.PushGroupSupport()
 	if all || anyLacks {
 		return all
 	}
@@ -38,10 +31,10 @@ func (s *Service) keepsGroup(p *Push) bool {
 
 // recordSupport records that all members support groups, if that is the case. It reports whether the record exists or is not needed.
 func (s *Service) recordSupport(ctx context.Context) (isRecorded bool, _ error) {
-	if s.o.Cluster == nil || s.hasProgress() {
+	if !topology.InCluster(s.o.Node) || s.hasProgress() {
 		return true, nil
 	}
-	if all, _ := s.support(); !all {
+	if all, _ := s.o.Node.PushGroupSupport(); !all {
 		return false, nil
 	}
 

@@ -203,8 +203,8 @@ func (m *Manager) exchangeArrivals() {
 		m.mu.Lock()
 		hasGroups := len(m.mu.wanted)+len(m.mu.subscriptions) > 0
 		m.mu.Unlock()
-		if m.o.Cluster != nil && hasGroups && m.o.leads() {
-			reports, _, _ := callArrivals.OnPeers(m.ctx, m.o.Cluster, tracker.Cursors()) // The next call covers a node that fails.
+		if m.o.isDistributed() && hasGroups && m.o.Node.Active() {
+			reports, _, _ := callArrivals.OnPeers(m.ctx, m.o.lease(), tracker.Cursors()) // The next call covers a node that fails.
 			tracker.Merge(reports)
 		}
 	}

@@ -45,21 +45,21 @@ type Backfills struct {
 	repairing  sync.WaitGroup
 }
 
-// NewBackfills returns Backfills for the groups of a Catalog. They use the Appender, the Budget and the Sync
-// function of its Manager, and repair the results of its groups; see Options.RepairWindow. The caller must close them.
+// NewBackfills returns Backfills for the groups of a Catalog. They use the Appender, the Budget and the Node
+// of its Manager, and repair the results of its groups; see Options.RepairWindow. The caller must close them.
 func NewBackfills(c *Catalog, o BackfillOptions) *Backfills {
 	b := &Backfills{BackfillOptions: o, catalog: c}
 	live := c.m.o
 	host := backfill.Host{
-		Groups:    b.groups,
-		Query:     b.query,
-		Appender:  live.Appender,
-		Sync:      live.Sync,
-		Store:     c.o.Store,
-		SyncStore: c.o.Sync,
-		Budget:    live.Budget,
-		Clock:     live.Clock,
-		Logger:    live.Logger,
+		Groups:      b.groups,
+		Query:       b.query,
+		Appender:    live.Appender,
+		Node:        live.Node,
+		SyncTimeout: live.SyncTimeout,
+		Store:       c.o.Store,
+		Budget:      live.Budget,
+		Clock:       live.Clock,
+		Logger:      live.Logger,
 	}
 	b.service = backfill.New(host, &b.BackfillOptions)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -42,14 +42,6 @@ func callReports(path string) httpjson.Call[string, []groupReport] {
 	return httpjson.Call[string, []groupReport]{Path: path, Compressed: true}
 }
 
-// Leader is the leader of the metadata group, which collects the state of rules and alerts from the nodes
-// that evaluate them. See cluster.Node.
-type Leader interface {
-	httpjson.Leader
-	// LeadsMetadata reports whether this node is the leader.
-	LeadsMetadata() bool
-}
-
 // Calls returns the handlers for the calls of other nodes.
 func (a *API) Calls() []httpjson.CallHandler {
 	return []httpjson.CallHandler{
@@ -91,12 +83,13 @@ func (a *API) handleReports(path string) httpjson.CallHandler {
 // respond with the state that it can collect itself: it is the leader, the leader is unreachable, or the request has a
 // scope, which the leader would not receive.
 func (a *API) forward(rc *fasthttp.RequestCtx, call httpjson.Call[string, []byte]) bool {
-	if a.Leader == nil || a.Leader.LeadsMetadata() || scope.Of(rc) != nil {
+	node := a.m.o.Node
+	if node.LeadsMetadata() || scope.Of(rc) != nil {
 		return false
 	}
 	query := string(rc.URI().QueryString())
 	body, err := httpjson.Share(&a.forwarded, call.Path+"?"+query, func() ([]byte, error) {
-		return call.OnLeader(reqtrace.Context(context.Background(), rc), a.Leader, query)
+		return call.OnLeader(reqtrace.Context(context.Background(), rc), node, query)
 	})
 	if rejected, ok := errors.AsType[*httpjson.StatusError](err); ok {
 		rc.SetStatusCode(rejected.Status)

@@ -76,10 +76,6 @@ type CatalogOptions struct {
 	Store       model.WatchableRecordStore
 	Kinds       []Kind // in addition to the rule groups of the Ruler
 	TenantLabel string
-	// Sync waits until this node has all records that were written before.
-	Sync func(context.Context) error
-	// CheckDocumentWebhooks returns an error while a node would discard the messages of a Document.Webhook.
-	CheckDocumentWebhooks func(context.Context) error
 	// SetOwners receives the owners of the documents before their groups change; see auth.Authenticator.SetStoredOwners.
 	SetOwners func([]*auth.Owner)
 	// WebhookPolicy has the destinations that the webhooks of rules may have. Audit receives the attempts to set another.
@@ -115,11 +111,6 @@ func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
 	o.Kinds = append(slices.Clip(o.Kinds), Kind{Name: groupKind, Groups: func(d *Document, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
 		return storedgroup.Parse(d.ID, d.Text, p)
 	}})
-	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckDocumentWebhooks} {
-		if *f == nil {
-			*f = func(context.Context) error { return nil }
-		}
-	}
 	if o.Audit == nil {
 		o.Audit = slog.New(slog.DiscardHandler)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/storedgroup"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // storeTimeout limits each access to the metadata of a cluster.
@@ -37,7 +38,7 @@ func (c *Catalog) For(rc *fasthttp.RequestCtx, kind string) (*Collection, error)
 	if err != nil {
 		return nil, err
 	}
-	return collection, withTimeout(c.o.Sync)
+	return collection, withTimeout(c.m.o.Node.SyncMetadata)
 }
 
 // collectionOf is For with the parameters in args. It does not wait for other nodes.
@@ -124,7 +125,7 @@ func (c *Collection) Save(id, version string, text []byte, requested *Webhook) (
 		c.c.o.Audit.WarnContext(c.request, "denied", "kind", c.kind, "id", id, "err", err)
 	}
 	if err == nil && hook != nil && previous == nil {
-		err = withTimeout(c.c.o.CheckDocumentWebhooks)
+		err = checkDocumentWebhooks(c.c.m.o.Node)
 	}
 	if err != nil {
 		return nil, document.Invalid(err)
@@ -272,4 +273,12 @@ func (c *Collection) Delete(id, version string) error {
 		related = append(related, model.Change{Key: g.checkpointKey(), Delete: true})
 	}
 	return withTimeout(func(ctx context.Context) error { return c.c.store().Delete(ctx, d.name(), version, related...) })
+}
+
+// checkDocumentWebhooks returns an error while a node would discard the messages of a Document.Webhook.
+func checkDocumentWebhooks(node topology.Node) error {
+	if _, hasOlderNode := node.PushGroupSupport(); hasOlderNode { // Both features are from version 0.9.0.
+		return errors.New("an SLO cannot have a webhook until all nodes run version 0.9.0 or later; finish the upgrade first")
+	}
+	return nil
 }

@@ -26,7 +26,7 @@
 // Backfills evaluates recording rules over stored history. The package internal/backfill does that with the code of live
 // evaluation (backfilllive.go).
 //
-// In a cluster, each node evaluates the groups that Options.Cluster grants to it. A group's new owner fetches
+// In a cluster, each node evaluates the groups that the lease of Options.Node grants to it. A group's new owner fetches
 // its state from the previous one (handover.go), or restores it as after a restart if that node has failed. The
 // API merges the groups of all nodes (reports.go). Every node evaluates the built-in alerts about its own state,
 // without storage (local.go, localalerts.go).

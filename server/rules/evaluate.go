@@ -34,7 +34,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	g.busy = 0
 	g.beginIteration(ts, it.access)
 	if it.denied == nil {
-		it.unsynced = g.o.Sync(ctx, nil)
+		it.unsynced = g.o.sync(ctx, nil)
 	}
 
 	for i, r := range g.rules {
@@ -75,7 +75,7 @@ func (g *group) runRule(ctx context.Context, r *rule, it *iteration) (o outcome)
 	o.err = err
 	o.invalid = err != nil && !isOutage(err) && !partial
 	if it.unsynced == nil && len(applied) > 0 {
-		it.unsynced = g.o.Sync(ctx, applied)
+		it.unsynced = g.o.sync(ctx, applied)
 	}
 
 	if partial {

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -73,13 +72,12 @@ func TestAnnouncementFollowsWhenTheOwnerIsExclusive(t *testing.T) {
 		c.nodes[0].setCut(true)
 		p.until(15*time.Second, "a=0")
 
-		var exclusive atomic.Bool
-		c.nodes[1].api.m.o.Exclusive = func(uint64) bool { return exclusive.Load() }
+		c.nodes[1].doubtful.Store(true)
 		c.assign("g", 1)
 		p.until(30*time.Second, "a=0")
 		require.Empty(p.t, p.firing())
 
-		exclusive.Store(true)
+		c.nodes[1].doubtful.Store(false)
 		p.until(50*time.Second, "a=0")
 		require.Equal(p.t, []string{"Down a"}, p.firing())
 	})

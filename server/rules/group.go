@@ -143,7 +143,7 @@ func (g *group) run(ctx context.Context) {
 	g.mu.started = true
 	g.mu.Unlock()
 
-	if g.o.Cluster != nil {
+	if g.o.isDistributed() {
 		g.unannounced.Store(true)
 		g.announce()
 	} else {

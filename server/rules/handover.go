@@ -46,7 +46,7 @@ func (m *Manager) offered(groups []GroupSpec) []GroupSpec {
 	return offered
 }
 
-// versions returns the argument of Cluster.Offer.
+// versions returns the argument of Lease.Offer.
 func versions(groups []GroupSpec) map[uint64]uint64 {
 	out := map[uint64]uint64{}
 	for _, g := range groups {
@@ -67,17 +67,18 @@ func versions(groups []GroupSpec) map[uint64]uint64 {
 	return out
 }
 
-// grant is Cluster.Grant. Local groups, subscriptions and all groups without a Cluster are always granted.
+// grant is topology.Lease.Grant. Local groups and subscriptions are always granted.
 func (o *Options) grant(s *GroupSpec) uint64 {
-	if o.Cluster == nil || s.local || s.subscription != nil {
+	if s.local || s.subscription != nil {
 		return 1
 	}
-	return o.Cluster.Grant(s.unit())
+	return o.lease().Grant(s.unit())
 }
 
 // release stops a group. In a cluster, it reports whether the group has state, which it keeps for the next owner.
 func (m *Manager) release(r *running) bool {
-	if r.end(); r.o.Cluster == nil || r.next.IsZero() {
+	r.end()
+	if !r.o.isDistributed() || r.next.IsZero() {
 		return false
 	}
 	m.metrics.stopped(r.spec.Key())
@@ -94,7 +95,7 @@ func (m *Manager) expireReleased(g *group) {
 	defer g.discard()
 	waiting := clock.Sleep(g.retired, m.o.Clock, min(g.next.Sub(m.o.Clock.Now())+g.waited, g.spec.Interval)+handoverTime+g.spec.Interval)
 	lostLease := false
-	for waiting && !m.o.Leased() && m.o.Clock.Now().Sub(g.next) < m.o.OutageTolerance {
+	for waiting && !m.o.hasLease() && m.o.Clock.Now().Sub(g.next) < m.o.OutageTolerance {
 		lostLease = true
 		waiting = clock.Sleep(g.retired, m.o.Clock, handoverTime)
 	}
@@ -136,7 +137,7 @@ func (m *Manager) maintain() {
 			costs[g.spec.unit()] += g.mu.cost
 			g.mu.Unlock()
 		}
-		m.o.Cluster.SetCosts(costs)
+		m.o.lease().SetCosts(costs)
 		if withheld || m.withholds.Load() {
 			m.rearrange()
 		}
@@ -255,7 +256,7 @@ func (m *Manager) takeOver(ctx context.Context, g *group) {
 	if own != nil {
 		latest = own.state()
 	}
-	states, unreachable, _ := callState.OnPeers(ctx, m.o.Cluster, g.spec.Key()) // The checkpoint replaces the state of a node that fails.
+	states, unreachable, _ := callState.OnPeers(ctx, m.o.lease(), g.spec.Key()) // The checkpoint replaces the state of a node that fails.
 	for _, s := range states {
 		if s != nil && s.isLaterThan(latest) {
 			latest = s
@@ -312,7 +313,7 @@ func (m *Manager) localNextSlot(key string) time.Time {
 // if no reachable node evaluates the group.
 func (m *Manager) nextSlot(ctx context.Context, key string) time.Time {
 	next := m.localNextSlot(key)
-	others, _, _ := callNext.OnPeers(ctx, m.o.Cluster, key)
+	others, _, _ := callNext.OnPeers(ctx, m.o.lease(), key)
 	for _, t := range others {
 		if !t.IsZero() && (next.IsZero() || t.Before(next)) {
 			next = t

@@ -25,6 +25,8 @@ import (
 	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // testCluster has managers that share the storage of a process. The test assigns their groups.
@@ -38,6 +40,8 @@ type testCluster struct {
 
 // testNode implements Cluster.
 type testNode struct {
+	topology.SoleLease
+
 	c              *testCluster
 	name, dir      string
 	api            *API
@@ -48,6 +52,7 @@ type testNode struct {
 	delay          time.Duration // of each
 	reg            *prometheus.Registry
 	unleased       atomic.Bool
+	doubtful       atomic.Bool          // a later owner of its groups may exist
 	isolated       atomic.Bool          // from the other nodes, but it still has its lease and its grants
 	offset         atomic.Int64         // of its clock
 	cut            bool                 // from Alertmanager
@@ -59,8 +64,9 @@ type testNode struct {
 // testRole is the role of a node's side in a standby pair. The zero value is the primary.
 type testRole struct{ standby atomic.Bool }
 
-func (r *testRole) Leads() bool              { return !r.standby.Load() }
-func (r *testRole) Changed() <-chan struct{} { return nil }
+func (r *testRole) CheckWrite() error            { return nil }
+func (r *testRole) Active() bool                 { return !r.standby.Load() }
+func (r *testRole) WatchActive() <-chan struct{} { return nil }
 
 // setStandby demotes or promotes the cluster.
 func (c *testCluster) setStandby(standby bool) {
@@ -117,15 +123,11 @@ func (n *testNode) start() {
 	p := n.c.p
 	n.reg = prometheus.NewRegistry()
 	o := *p.m.o
-	o.Leadership = &n.role
+	o.Node = topologytest.Node{Name: n.name, Lease: n, Role: &n.role, OnSync: n.sync}
 	o.Registerer = nil
-	o.Cluster = n
-	o.Leased = func() bool { return !n.unleased.Load() }
-	o.Exclusive = func(uint64) bool { return !n.isolated.Load() }
-	o.Sync = n.sync
 	o.Clock = n
 	o.Notifier = n
-	o.Outages = &Outages{Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace, Cluster: n}
+	o.Outages = &Outages{Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace}
 	o.StateDir = n.dir
 	o.Gatherer = n.reg
 	o.Target = labels.FromStrings("instance", n.name)
@@ -138,11 +140,22 @@ func (n *testNode) start() {
 	n.down = false
 }
 
-func (n *testNode) sync(ctx context.Context, w model.Applied) error {
+func (n *testNode) sync(ctx context.Context, f topology.Freshness) error {
 	if n.isolated.Load() {
 		return model.ErrUnavailable
 	}
-	return n.c.p.m.o.Sync(ctx, w)
+	return n.c.p.sync(ctx, f)
+}
+
+func (n *testNode) Epoch() uint64 {
+	if n.unleased.Load() {
+		return 0
+	}
+	return 1
+}
+
+func (n *testNode) Fence(uint64) (after int64, exclusive bool) {
+	return 0, !n.isolated.Load() && !n.doubtful.Load()
 }
 
 func (n *testNode) set(file string) {
@@ -181,7 +194,7 @@ func (n *testNode) fail() {
 	n.down = true
 }
 
-func (n *testNode) Offer(versions map[uint64]uint64) {
+func (n *testNode) Offer(versions map[uint64]uint64, _ map[uint64]topology.Source) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	maps.DeleteFunc(n.grants, func(id, _ uint64) bool { return versions[id] != n.offers[id] })
@@ -194,8 +207,7 @@ func (n *testNode) Grant(id uint64) uint64 {
 	return n.grants[id]
 }
 
-func (n *testNode) Changed() <-chan struct{}    { return n.changed }
-func (n *testNode) SetCosts(map[uint64]float64) {}
+func (n *testNode) Changed() <-chan struct{} { return n.changed }
 
 func (n *testNode) Confirm(_ context.Context, id, _ uint64) (bool, error) {
 	n.c.mu.Lock()

@@ -33,8 +33,6 @@ type API struct {
 	DroppedAlertmanagers func() []string
 	// NotEvaluated, if set before the first request, replaces the warning that another node evaluates the rules.
 	NotEvaluated string
-	// Leader, if set before the first request, receives the requests for the state of rules and alerts.
-	Leader Leader
 
 	m      *Manager
 	parser parser.Parser

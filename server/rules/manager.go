@@ -80,7 +80,7 @@ func New(o *Options) (*Manager, error) {
 	m.startMonitor()
 	m.done.Go(m.control)
 	m.done.Go(m.renew)
-	if opts.Cluster != nil {
+	if opts.isDistributed() {
 		m.done.Go(m.maintain)
 	}
 	if opts.Arrivals != nil {
@@ -140,22 +140,18 @@ func (m *Manager) Close() error {
 
 // control starts and stops the groups until the Manager is closed.
 func (m *Manager) control() {
-	var lead, granted <-chan struct{}
-	if m.o.Leadership != nil {
-		lead = m.o.Leadership.Changed()
-	}
-	if m.o.Cluster != nil {
-		granted = m.o.Cluster.Changed()
-	}
+	roleChanged := m.o.Node.WatchActive()
+	granted := m.o.lease().Changed()
+
 	for {
-		m.arrange(m.o.leads(), m.o.StandbyRules())
+		m.arrange(m.o.Node.Active(), m.o.StandbyRules())
 		select {
 		case <-m.ctx.Done():
 			m.extendAlerts()
 			m.arrange(false, nil)
 			return
 		case <-m.changed:
-		case <-lead:
+		case <-roleChanged:
 		case <-granted:
 		}
 	}
@@ -169,13 +165,13 @@ func (m *Manager) arrange(leads bool, standbyRules []Spec) {
 	wanted := slices.Concat(ruleGroups, m.mu.subscriptions)
 	old := m.mu.groups
 	m.mu.Unlock()
-	if m.o.Cluster != nil {
-		m.o.Cluster.Offer(versions(m.offered(ruleGroups)))
+	if m.o.isDistributed() {
+		m.o.lease().Offer(versions(m.offered(ruleGroups)), nil)
 	}
 	now := make(map[string]*running, len(wanted))
 	var gone []*running
 	started := false
-	evaluating := leads && m.o.Cluster == nil
+	evaluating := leads && !m.o.isDistributed()
 	for i := range wanted {
 		s := &wanted[i]
 		was := old[s.Key()]
@@ -258,7 +254,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 		r.inherit(was.group)
 	}
 	isRestart := m.first || s.Late && was == nil
-	if isRestart && !isReload && !s.local && o.Cluster == nil && s.subscription == nil {
+	if isRestart && !isReload && !s.local && !o.isDistributed() && s.subscription == nil {
 		r.restore(r.loadCheckpoint())
 	}
 
@@ -266,7 +262,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if o.Cluster != nil {
+		if o.isDistributed() {
 			m.takeOver(ctx, r.group)
 		}
 		if r.waitsForInput() && !m.o.Arrivals.tracker.Watches(s.id()) {
@@ -314,8 +310,8 @@ func (m *Manager) markRemoved(ctx context.Context, g *group, end time.Time) {
 	if len(series) == 0 || !g.wait(ctx, end.Add(2*g.spec.Interval+g.waited)) {
 		return
 	}
-	if g.o.Cluster != nil {
-		if removed, err := g.o.Cluster.Confirm(ctx, g.spec.unit(), g.grant); err != nil || !removed {
+	if g.o.isDistributed() {
+		if removed, err := g.o.lease().Confirm(ctx, g.spec.unit(), g.grant); err != nil || !removed {
 			return
 		}
 	}

@@ -23,6 +23,8 @@ import (
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -76,15 +78,16 @@ func (p *process) Querier(minT, maxT int64) (storage.Querier, error) {
 	return p.engine.Queryable().Querier(minT, maxT)
 }
 
-func (p *process) sync(context.Context, model.Applied) error {
+func (p *process) sync(context.Context, topology.Freshness) error {
 	if p.unsynced.Load() {
 		return model.ErrUnavailable
 	}
 	return nil
 }
 
-func (p *process) Leads() bool              { return p.leads.Load() }
-func (p *process) Changed() <-chan struct{} { return p.moved }
+func (p *process) CheckWrite() error            { return nil }
+func (p *process) Active() bool                 { return p.leads.Load() }
+func (p *process) WatchActive() <-chan struct{} { return p.moved }
 
 func (p *process) Send(list []alertmanager.Alert) {
 	p.mu.Lock()
@@ -139,9 +142,9 @@ func (p *process) open() {
 	p.reg = prometheus.NewRegistry()
 	q := EngineQuery(p.engine, "rules")
 	var err error
-	p.m, err = p.newManager(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
+	p.m, err = p.newManager(&Options{Queryable: p, Appender: p, Node: topologytest.Node{Role: p, OnSync: p.sync}, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
 		SenderOf: func(target labels.Labels) labels.Labels { return target.MatchLabels(true, "cluster") },
-		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg, StateDir: p.dir, Clock: &p.clock,
+		Notifier: p, Store: p.store, Registerer: p.reg, StateDir: p.dir, Clock: &p.clock,
 		Starting:       p.starting.Load,
 		SkippedTargets: func() []labels.Labels { return *p.skipped.Load() },
 		Partial:        &Partial{Active: p.partial.Load, Query: q, Appender: p},

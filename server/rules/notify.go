@@ -16,7 +16,7 @@ import (
 func newSender(s *GroupSpec, o *Options) *notification.Sender {
 	return &notification.Sender{
 		Queue: o.Notifier, Clock: o.Clock, ExternalLabels: o.ExternalLabels,
-		Interval: s.Interval, ResendDelay: o.ResendDelay, Tolerance: o.OutageTolerance, Clustered: o.Cluster != nil,
+		Interval: s.Interval, ResendDelay: o.ResendDelay, Tolerance: o.OutageTolerance, Clustered: o.isDistributed(),
 	}
 }
 
@@ -68,7 +68,7 @@ func (g *group) source() alertmanager.Source {
 	o := g.o
 	unit := g.spec.unit()
 	grant := g.grant
-	return notification.Withdrawn(func() bool { return !o.leads() || o.Cluster != nil && o.Cluster.Grant(unit) != grant })
+	return notification.Withdrawn(func() bool { return !o.Node.Active() || o.isDistributed() && o.lease().Grant(unit) != grant })
 }
 
 // link returns the URL of an expression in the web UI.

@@ -13,10 +13,12 @@ import (
 
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/defaults"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -32,31 +34,6 @@ type Relay interface {
 	Status() (origin string, backlog webhook.Backlog)
 }
 
-// Leadership reports whether this node may evaluate rules and send alerts. Both
-// methods are safe for concurrent use.
-type Leadership interface {
-	Leads() bool
-	// Changed returns a channel that gets a value after Leads may have changed.
-	Changed() <-chan struct{}
-}
-
-// Cluster assigns rule groups to the nodes of a cluster. It assigns units, each of which has one stored group, or all
-// other groups with the same name. Its methods are called concurrently.
-type Cluster interface {
-	// Offer replaces the units that this node has: a digest of each, by ID. A changed unit loses its grant.
-	Offer(versions map[uint64]uint64)
-	// Grant returns 0 unless this node may evaluate a unit, and a different number after each interruption.
-	Grant(id uint64) uint64
-	// Changed receives a value after the result of Grant may have changed.
-	Changed() <-chan struct{}
-	// SetCosts reports the fraction of time for which each unit is busy.
-	SetCosts(costs map[uint64]float64)
-	// Confirm reports whether a unit no longer exists in the cluster, or is still this node's under the grant.
-	Confirm(ctx context.Context, id, grant uint64) (bool, error)
-	// AskPeers sends one of API.Calls to the other nodes. It returns the successful responses, and the nodes that failed.
-	AskPeers(ctx context.Context, path, query string) (bodies [][]byte, failed []string)
-}
-
 // Options of a Manager. Nil and zero values mean the defaults named here.
 type Options struct {
 	Query     QueryFunc         // required
@@ -69,17 +46,12 @@ type Options struct {
 	Budget *budget.Budget
 	// StateBytes limits the memory that stored groups and those of ParseUntrusted keep between evaluations. 0: no limit.
 	StateBytes int64
-	// Sync waits until this node sees all that was written before, and w. Nil: it always does.
-	Sync        func(ctx context.Context, w model.Applied) error
-	Leadership  Leadership // nil: always this node
-	Cluster     Cluster    // distributes the groups while this node leads; nil: this node evaluates all
-	ExternalURL *url.URL   // of this server; nil: unknown
-	// Leased reports whether this node is in contact with the leader that assigns the groups of Cluster. While it
-	// is not, possibly no node evaluates them, so it renews their firing alerts. Nil means always.
-	Leased func() bool
-	// Exclusive reports whether a unit that Cluster has granted to this node certainly has no later owner. A grant can
-	// outlast that, so this node otherwise renews only the alerts that Alertmanager still has. Nil means always.
-	Exclusive func(unit uint64) bool
+	// Node decides which groups this node evaluates: those that its lease grants, while it is active. A unit of the lease
+	// has one stored group, or all other groups with the same name. Default: a standalone server.
+	Node topology.Node
+	// SyncTimeout limits how long an evaluation waits for the writes of other nodes. Default 2m.
+	SyncTimeout time.Duration
+	ExternalURL *url.URL // of this server; nil: unknown
 	// Starting reports whether the process has just started, and is still discovering its scrape targets. New alerts
 	// on targets without current samples wait meanwhile, so it must become false in a bounded time. Nil means never.
 	Starting func() bool
@@ -97,7 +69,7 @@ type Options struct {
 	SenderOf func(target labels.Labels) labels.Labels
 	// StateDir, if set, is a directory for the state that this node needs after a restart even without the storage.
 	StateDir string
-	// Partial, if set, lets some alerts fire while Sync fails because of unavailable shards.
+	// Partial, if set, lets some alerts fire while Node.Sync fails because of unavailable shards.
 	Partial *Partial
 	// Gatherer has the metrics of this process, and Target the labels that a scrape adds to them. They let every
 	// node evaluate the built-in alerts about its own state without storage. Without a Gatherer, these are
@@ -105,15 +77,15 @@ type Options struct {
 	Gatherer prometheus.Gatherer
 	Target   labels.Labels
 	// StandbyRules returns nil unless this node belongs to a standby. Otherwise, its result replaces the built-in alerts
-	// about the node's own state, and is evaluated although the node does not lead. Leadership must announce a change
-	// of the result. Nil means that the node never belongs to a standby.
+	// about the node's own state, and is evaluated although the node is not active. Node.WatchActive must announce a
+	// change of the result. Nil means that the node never belongs to a standby.
 	StandbyRules func() []Spec
 	// ExternalLabels are added to each alert that does not have them itself, and known to
 	// templates. Nil: none.
 	ExternalLabels func() labels.Labels
 	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it is nil, the stored groups of teams are suspended.
 	AccessOf func(*auth.Owner) (*auth.Access, error)
-	// TeamDiffers reports whether most nodes of the Cluster give a team another scope than this one does, which
+	// TeamDiffers reports whether most nodes of the cluster give a team another scope than this one does, which
 	// then leaves the team's groups to them. Nil means never.
 	TeamDiffers func(team string) bool
 	// Quotas, if set, enforces the limits of teams on their stored groups.
@@ -126,6 +98,8 @@ type Options struct {
 	Clock           clock.Clock           // nil: the machine's
 	Logger          *slog.Logger          // nil: discard
 	Registerer      prometheus.Registerer // nil: no metrics
+
+	isSubscription bool // see subscriptionOptions
 }
 
 type nobody struct{}
@@ -146,8 +120,8 @@ func (o *Options) EnsureDefaults() {
 	if o.TeamDiffers == nil {
 		o.TeamDiffers = func(string) bool { return false }
 	}
-	if o.Sync == nil {
-		o.Sync = func(context.Context, model.Applied) error { return nil }
+	if o.Node == nil {
+		o.Node = topology.Standalone{}
 	}
 	if o.StandbyRules == nil {
 		o.StandbyRules = func() []Spec { return nil }
@@ -161,21 +135,28 @@ func (o *Options) EnsureDefaults() {
 	if o.SenderOf == nil {
 		o.SenderOf = func(labels.Labels) labels.Labels { return labels.EmptyLabels() }
 	}
-	if o.Leased == nil {
-		o.Leased = func() bool { return true }
-	}
-	if o.Exclusive == nil {
-		o.Exclusive = func(uint64) bool { return true }
-	}
 	if o.Clock == nil {
 		o.Clock = clock.Real{}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	o.SyncTimeout = cmp.Or(o.SyncTimeout, defaults.QueryTimeout)
 	o.ResendDelay = cmp.Or(o.ResendDelay, time.Minute)
-	o.OutageTolerance = cmp.Or(o.OutageTolerance, time.Hour)
+	o.OutageTolerance = cmp.Or(o.OutageTolerance, defaults.OutageTolerance)
 }
 
-// leads reports whether this node may evaluate groups and send their alerts.
-func (o *Options) leads() bool { return o.Leadership == nil || o.Leadership.Leads() }
+// lease returns this node's share of the groups.
+func (o *Options) lease() topology.Lease { return o.Node.Work(topology.RuleGroups) }
+
+// isDistributed reports whether the lease can move a group to another node, together with its state.
+func (o *Options) isDistributed() bool { return topology.InCluster(o.Node) && !o.isSubscription }
+
+// hasLease reports whether this node is in contact with the leader that assigns the groups. While it is not, possibly no
+// node evaluates them, so it renews their firing alerts.
+func (o *Options) hasLease() bool { return o.lease().Epoch() != 0 }
+
+// sync waits until this node sees all samples that were written before, and those of applied.
+func (o *Options) sync(ctx context.Context, applied model.Applied) error {
+	return topology.SyncSamples(ctx, o.Node, applied, o.SyncTimeout)
+}

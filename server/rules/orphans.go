@@ -16,7 +16,7 @@ func isOrphaned(err error) bool { return errors.Is(err, auth.ErrTeamMissing) }
 // renewOrphaned renews the alerts of the orphaned groups of a cluster, which no node is granted if all lack the team.
 // The renewals are conditional, so they have no effect while another node evaluates a group.
 func (m *Manager) renewOrphaned() {
-	if m.o.Cluster == nil {
+	if !m.o.isDistributed() {
 		return
 	}
 	for _, listed := range m.list() {

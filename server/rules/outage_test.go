@@ -39,13 +39,12 @@ func (p *process) firing() []string {
 
 // watchOutages runs the checks of a manager until it is closed.
 func (p *process) watchOutages(m *Manager) {
-	leased := m.o.Leased
 	m.done.Go(func() {
-		m.o.Outages.Watch(m.ctx, m.o.Clock, func(ctx context.Context) error {
-			if p.readOnly.Load() || !leased() {
+		m.o.Outages.Watch(m.ctx, m.o.Clock, m.o.Node, func(ctx context.Context) error {
+			if p.readOnly.Load() {
 				return model.ErrUnavailable
 			}
-			return p.sync(ctx, nil)
+			return m.CheckCluster(ctx)
 		})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/rules/internal/outage"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -19,22 +20,29 @@ type Outages struct {
 	Tolerance time.Duration
 	// Grace is the maximum duration for which alerts stay active after an outage, or while a target is silent.
 	Grace time.Duration
-	// Cluster, if set, is used to recognize an outage that has affected only this node.
-	Cluster Cluster
 
 	observed outage.Log
 }
 
-// Watch calls check periodically until ctx ends. An error means that the storage is unavailable.
-// A pause of the process is also an outage.
-func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.Context) error) {
+// Watch calls check periodically until ctx ends. An error means that the storage is unavailable, and so does a pause of the
+// process. The peers of the node are asked, to recognize an outage that has affected only this node.
+func (o *Outages) Watch(ctx context.Context, c clock.Clock, node topology.Node, check func(context.Context) error) {
+	peers := node.Work(topology.RuleGroups)
 	o.observed.Watch(ctx, c, check, func(ctx context.Context) []time.Duration {
-		if o.Cluster == nil {
-			return nil
-		}
-		durations, _, _ := callAvailable.OnPeers(ctx, o.Cluster, httpjson.NoQuery{}) // A node that fails is not available.
+		durations, _, _ := callAvailable.OnPeers(ctx, peers, httpjson.NoQuery{}) // A node that fails is not available.
 		return durations
 	})
+}
+
+// CheckCluster returns an error if the rest of the cluster keeps this node from scraping or storing samples.
+func (m *Manager) CheckCluster(ctx context.Context) error {
+	if !m.o.hasLease() { // Scrapes need the same lease.
+		return model.ErrUnavailable
+	}
+	if err := m.o.Node.CheckDiskQuorums(); err != nil {
+		return err
+	}
+	return m.o.sync(ctx, nil)
 }
 
 // Record records an outage that Watch cannot detect, such as the time from the failure of another server to its

@@ -41,7 +41,7 @@ func toleratesMissingSeries(expr parser.Expr, templates labels.Labels) bool {
 	return monotone.Holds(expr) && len(alerttemplate.LabelWarnings("", templates)) == 0
 }
 
-// evaluatesPartially reports whether a rule is evaluated on the available shards after a failed Options.Sync. A rule that
+// evaluatesPartially reports whether a rule is evaluated on the available shards after a failed Node.Sync. A rule that
 // reads the results of its team is not, because another expression replaces the one that was analyzed.
 func (g *group) evaluatesPartially(r *rule) bool {
 	return r.spec.toleratesMissing && r.spec.withOwnResults == "" && g.o.Partial != nil && g.o.Partial.Active()

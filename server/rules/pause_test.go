@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -99,7 +100,7 @@ func TestSuspensionIsAnOutageBeforeTheNextCheck(t *testing.T) {
 	inCluster(t, "groups: []", func(p *process, c *testCluster) {
 		n := c.nodes[0]
 		o := &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute}
-		go o.Watch(p.t.Context(), n, func(context.Context) error { return nil })
+		go o.Watch(p.t.Context(), n, topology.Standalone{}, func(context.Context) error { return nil })
 		p.until(time.Minute)
 		require.Equal(p.t, 55*time.Second, o.log().AvailableFor())
 		require.Empty(p.t, o.history())

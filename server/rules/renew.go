@@ -11,7 +11,7 @@ import (
 // renew resends the firing alerts that evaluations should have resent, until the Manager is closed.
 func (m *Manager) renew() {
 	for clock.Sleep(m.ctx, m.o.Clock, notification.RenewInterval(m.o.ResendDelay)) {
-		leads := m.o.leads()
+		leads := m.o.Node.Active()
 		for _, g := range m.list() {
 			if g.grant != 0 && (leads || g.spec.local) {
 				g.announce()
@@ -21,7 +21,7 @@ func (m *Manager) renew() {
 		if !leads {
 			continue
 		}
-		if !m.o.Leased() {
+		if !m.o.hasLease() {
 			m.renewUnassigned()
 		}
 		m.renewOrphaned()
@@ -30,12 +30,17 @@ func (m *Manager) renew() {
 
 // isExclusive reports whether no other node can have taken over a running group, and resolved its alerts.
 func (g *group) isExclusive() bool {
-	return g.spec.local || g.o.Exclusive(g.spec.unit())
+	if g.spec.local {
+		return true
+	}
+
+	_, exclusive := g.o.lease().Fence(g.spec.unit())
+	return exclusive
 }
 
 // extendAlerts lets the alerts of a standalone server that stops outlast its restart. In a cluster, another node continues them.
 func (m *Manager) extendAlerts() {
-	if m.o.Cluster != nil || !m.o.leads() {
+	if m.o.isDistributed() || !m.o.Node.Active() {
 		return
 	}
 	for _, g := range m.list() {
@@ -46,7 +51,7 @@ func (m *Manager) extendAlerts() {
 // renewUnassigned renews the alerts of all groups, which possibly no node evaluates. The replicated records have the
 // alerts of other nodes. The state of the groups that this node has evaluated is more complete than their records.
 func (m *Manager) renewUnassigned() {
-	leased := notification.Withdrawn(m.o.Leased)
+	leased := notification.Withdrawn(m.o.hasLease)
 	for _, g := range m.list() {
 		if g.grant == 0 {
 			m.recalled(g.spec).renew(leased, false)

@@ -47,7 +47,7 @@ func (m *Manager) recordingGroups() (list []repairer.Group) {
 func (o *Options) repairState() repairer.State {
 	now := o.Clock.Now()
 	switch {
-	case !o.leads():
+	case !o.Node.Active():
 		return repairer.Inactive
 	case o.Outages.history().Ongoing():
 		return repairer.Unavailable

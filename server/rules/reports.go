@@ -60,13 +60,13 @@ func (g *group) report(path string, f *filter) groupReport {
 // as running is listed if this node has it, with the alerts of its checkpoint.
 func (a *API) reports(path string, f *filter, query string) (list []groupReport, warnings []string) {
 	list = a.localReports(path, f)
-	if !a.m.o.leads() {
+	if !a.m.o.Node.Active() {
 		warnings = []string{cmp.Or(a.NotEvaluated, "rules are evaluated by another node of the cluster: query that node for their state")}
 	}
-	if a.m.o.Cluster == nil {
+	if !a.m.o.isDistributed() {
 		return list, warnings
 	}
-	remote, failed, err := callReports(path).OnPeers(context.Background(), a.m.o.Cluster, query)
+	remote, failed, err := callReports(path).OnPeers(context.Background(), a.m.o.lease(), query)
 	for _, node := range failed {
 		warnings = append(warnings, fmt.Sprintf("node %s did not report its rule groups, so their state is missing", node))
 	}
@@ -98,7 +98,7 @@ func (a *API) reports(path string, f *filter, query string) (list []groupReport,
 			list[i] = a.m.recalled(r.group.spec).report(path, f)
 		}
 	}
-	if i := slices.IndexFunc(list, func(r groupReport) bool { return !r.running && r.problem == nil }); i >= 0 && a.m.o.leads() {
+	if i := slices.IndexFunc(list, func(r groupReport) bool { return !r.running && r.problem == nil }); i >= 0 && a.m.o.Node.Active() {
 		warnings = append(warnings, fmt.Sprintf("no reachable node evaluates some rule groups, such as %q, so their state is missing; retry in a few seconds", list[i].Group.Name))
 	}
 	return list, warnings

@@ -24,7 +24,7 @@ func (g *group) inputWait() time.Duration {
 		return 0
 	}
 	wait := g.o.Arrivals.tracker.Wait(g.spec.id())
-	if wait > 0 && g.o.Cluster != nil {
+	if wait > 0 && g.o.isDistributed() {
 		return max(wait, minClusterWait)
 	}
 	return wait

@@ -22,6 +22,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 func TestStateIsLimited(t *testing.T) {
@@ -110,7 +111,9 @@ type limitedNode struct {
 func withLimitedNode(t *testing.T, clustered bool, f func(*limitedNode)) {
 	inBubble(t, func(p *process) {
 		n, o := &limitedNode{process: p}, *p.m.o
-		o.StateBytes, o.Leadership, o.Registerer = testStateBytes, nil, nil
+		o.StateBytes = testStateBytes
+		o.Node = topologytest.Node{OnSync: p.sync}
+		o.Registerer = nil
 		o.Query = func(_ context.Context, expr string, _ time.Time) (v promql.Vector, _ error) {
 			count, err := strconv.Atoi(strings.Fields(expr)[0])
 			for i := range count {
@@ -121,7 +124,7 @@ func withLimitedNode(t *testing.T, clustered bool, f func(*limitedNode)) {
 		if clustered {
 			n.cluster = &testCluster{p: p, owner: map[uint64]int{}}
 			n.cluster.nodes = []*testNode{{c: n.cluster, changed: make(chan struct{}, 1), grants: map[uint64]uint64{}}}
-			o.Cluster = n.cluster.nodes[0]
+			o.Node = topologytest.Node{Name: "n0", Lease: n.cluster.nodes[0], OnSync: p.sync}
 		}
 		n.reopen(&o)
 		f(n)

@@ -30,7 +30,7 @@ type Subscription struct {
 	Evaluated func(ts time.Time, err error)
 }
 
-// SetSubscriptions replaces the subscriptions that this node evaluates, regardless of Options.Cluster. A subscription
+// SetSubscriptions replaces the subscriptions that this node evaluates, regardless of its lease. A subscription
 // continues undisturbed if it has the same address as before, and otherwise restarts from its stored state. It does
 // not wait for that.
 func (m *Manager) SetSubscriptions(list []*Subscription) {
@@ -63,7 +63,7 @@ func subscriptionGroups(list []*Subscription) []GroupSpec {
 // record of alerts for Alertmanager.
 func subscriptionOptions(shared *Options, s *Subscription) *Options {
 	o := *shared
-	o.Cluster = nil
+	o.isSubscription = true
 	o.Store = nil
 	o.Query = s.Query
 	o.AccessOf = func(*auth.Owner) (*auth.Access, error) { return s.Access() }

@@ -2,7 +2,7 @@ package rules
 
 import "math"
 
-// UnitMemory returns the part of StateBytes that each running unit of Options.Cluster uses, and the memory for all of
+// UnitMemory returns the part of StateBytes that each running unit of the lease uses, and the memory for all of
 // them. That is below the limit, so that a cluster can move groups before their rules omit new alerts.
 func (m *Manager) UnitMemory() (sizes map[uint64]int64, capacity int64) {
 	if m.pool == nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // FeedReader implements cluster.Node.FeedReader. It does not preserve data, because the series may come from other
@@ -43,7 +44,7 @@ func (svc *Service) selectFed(ctx context.Context, reqs []*model.SelectRequest, 
 // the feeds follow a move. Such a shard is read from a node that first catches up with the leader, because only
 // that has all samples from before the start of each feed.
 func (svc *Service) readForFeeds(feeds []*mergedFeed) *Read {
-	p := &Read{svc: svc, wanted: Wanted{Level: Leader}, layout: svc.opts.Replicas.Layout(), local: map[int]Replica{}}
+	p := &Read{svc: svc, wanted: topology.Freshness{Level: topology.Leader}, layout: svc.opts.Replicas.Layout(), local: map[int]Replica{}}
 	p.mu.at = map[int]Source{}
 	for _, g := range svc.replicasFor(p.layout) {
 		p.local[int(g.ID())] = g

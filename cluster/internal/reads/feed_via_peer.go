@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // Like reads, feeds come from a peer while a local replica cannot reach its leader and the peer's replica can. The
@@ -74,7 +75,7 @@ func (r *feedRoutes) findIndirect() []int {
 
 // inContactElsewhere reports whether another node can catch up with a shard's leader, while this one cannot.
 func (r *feedRoutes) inContactElsewhere(ctx context.Context, g Replica) bool {
-	p := r.svc.NewRead(Wanted{Level: Leader})
+	p := r.svc.NewRead(topology.Freshness{Level: topology.Leader})
 	_, err := p.syncAt(ctx, []int{int(g.ID())})
 	return err == nil && g.StaysOutOfContact()
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -168,14 +169,14 @@ func (n *fakeNode) Readable() (replicas []Replica) {
 	return replicas
 }
 
-func (n *fakeNode) Sync(ctx context.Context, w *Wanted, replicas []Replica) (time.Duration, error) {
-	if w.Level == Stale {
+func (n *fakeNode) Sync(ctx context.Context, w *topology.Freshness, replicas []Replica) (time.Duration, error) {
+	if w.Level == topology.Stale {
 		return n.svc.stalest(replicas), nil
 	}
 	return 0, n.CatchUp(ctx, w.Level, replicas)
 }
 
-func (n *fakeNode) CatchUp(ctx context.Context, _ Level, replicas []Replica) error {
+func (n *fakeNode) CatchUp(ctx context.Context, _ topology.Level, replicas []Replica) error {
 	if len(replicas) == 0 || !n.isolated.Load() {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // A Stale read without MaxStaleness accepts data of any age, so that it works without a quorum. It must
@@ -27,18 +28,15 @@ const electionGrace = 4 * time.Second
 // isCurrent reports whether a staleness is that of a replica that keeps up with its leader.
 func (svc *Service) isCurrent(age time.Duration) bool { return age <= svc.opts.LivenessTimeout }
 
-// acceptsAnyAge reports whether the read sets no limit on staleness.
-func (w *Wanted) acceptsAnyAge() bool { return w.Level == Stale && w.MaxStaleness == 0 }
-
 // outdatedWarning returns the warning of a read that accepts any age and has used an outdated replica, or "".
 func (p *Read) outdatedWarning() string {
-	if p.age == nil || !p.wanted.acceptsAnyAge() {
+	if p.age == nil || !p.wanted.AcceptsAnyAge() {
 		return ""
 	}
 	const cause = "this node cannot reach a replica that is in contact with its leader"
 	age := time.Duration(p.age.Load())
 	switch {
-	case age == UnknownAge:
+	case age == topology.UnknownAge:
 		return "the data may be outdated: " + cause
 	case age > p.svc.opts.LivenessTimeout+electionGrace:
 		return fmt.Sprintf("the data may be outdated by up to %s: %s", age.Truncate(time.Second)+time.Second, cause)
@@ -50,7 +48,7 @@ func (p *Read) outdatedWarning() string {
 // consider the nodes in skip.
 func (p *Read) syncFreshest(ctx context.Context, name string, shards []int, skip map[string]bool) (time.Duration, error) {
 	age, err := p.SyncOn(ctx, name, shards)
-	if err != nil || !p.wanted.acceptsAnyAge() || p.svc.isCurrent(age) {
+	if err != nil || !p.wanted.AcceptsAnyAge() || p.svc.isCurrent(age) {
 		return age, err
 	}
 	return slices.Max(p.chooseFreshest(ctx, shards, slices.Repeat([]time.Duration{age}, len(shards)), skip)), nil
@@ -95,7 +93,7 @@ func (p *Read) findFreshest(ctx context.Context, shard int, skip map[string]bool
 		return l.Up() && !l.Answers() || svc.opts.Liveness.Unresponsive(name)
 	})
 	// With a limit, a replica that has never caught up fails immediately.
-	w := &Wanted{MaxStaleness: wire.NeverFresh - 1, Applied: p.wanted.Applied}
+	w := &topology.Freshness{MaxStaleness: wire.NeverFresh - 1, Applied: p.wanted.Applied}
 	replies := make(chan replica, len(names))
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -125,7 +123,7 @@ func (p *Read) findFreshest(ctx context.Context, shard int, skip map[string]bool
 //
 // Outdated metadata is omitted from the groups, because it does not make the samples older. See reader.Metadata.
 func (p *Read) bypassOutdated(ctx context.Context, groups []Replica) (local []Replica, age time.Duration) {
-	if !p.wanted.acceptsAnyAge() || p.wanted.Held || p.wanted.Metadata {
+	if !p.wanted.AcceptsAnyAge() || p.wanted.Held || p.wanted.Metadata {
 		return groups, 0
 	}
 	var outdated []Replica

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 func (svc *Service) holdsAll(shards []int) bool {
@@ -55,7 +56,7 @@ func (svc *Service) catchUpWithLeaders(ctx context.Context, shards []int) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
-	return svc.opts.Freshness.CatchUp(ctx, Leader, groups)
+	return svc.opts.Freshness.CatchUp(ctx, topology.Leader, groups)
 }
 
 // replicasFor returns the local replicas that can serve a read with a layout.

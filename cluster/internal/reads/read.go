@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 type readKey struct{}
@@ -24,7 +25,7 @@ type readKey struct{}
 // Read is the state of one read: its requirements, and the replica that serves each shard.
 type Read struct {
 	svc    *Service
-	wanted Wanted
+	wanted topology.Freshness
 	layout model.Layout // see split.go
 	// local holds the replicas that Sync has waited for, and is nil without a Sync. A replica that became usable only
 	// afterwards is not used.
@@ -53,15 +54,12 @@ type Source struct {
 	Life uint64
 }
 
-// UnknownAge is the staleness of a read that may have used data of any age.
-const UnknownAge time.Duration = -1
-
 // ReadOf returns the read of a context from Sync. For any other context, it starts a read at level Leader.
 func (svc *Service) ReadOf(ctx context.Context) (*Read, error) {
 	if p, ok := ctx.Value(readKey{}).(*Read); ok {
 		return p, nil
 	}
-	p := svc.NewRead(Wanted{Level: Leader})
+	p := svc.NewRead(topology.Freshness{Level: topology.Leader})
 	ctx, cancel := context.WithTimeout(ctx, svc.opts.CommitTimeout)
 	defer cancel()
 	_, err := p.sync(ctx)
@@ -69,7 +67,7 @@ func (svc *Service) ReadOf(ctx context.Context) (*Read, error) {
 }
 
 // NewRead returns a read that has not chosen any replica yet.
-func (svc *Service) NewRead(w Wanted) *Read { return &Read{svc: svc, wanted: w} }
+func (svc *Service) NewRead(w topology.Freshness) *Read { return &Read{svc: svc, wanted: w} }
 
 // Relax gives up the requested consistency. From then on, any replica that has data may serve the read.
 func (p *Read) Relax() {
@@ -81,11 +79,11 @@ func (p *Read) Relax() {
 // noteAge raises the staleness of the read.
 func (p *Read) noteAge(by time.Duration) {
 	if by == wire.NeverFresh {
-		by = UnknownAge
+		by = topology.UnknownAge
 	}
 	for p.age != nil {
 		old := p.age.Load()
-		if old == int64(UnknownAge) || by != UnknownAge && int64(by) <= old || p.age.CompareAndSwap(old, int64(by)) {
+		if old == int64(topology.UnknownAge) || by != topology.UnknownAge && int64(by) <= old || p.age.CompareAndSwap(old, int64(by)) {
 			return
 		}
 	}
@@ -353,7 +351,7 @@ func (p *Read) replaced(shard int) bool {
 
 // requiresFreshness reports whether the read can reject a replica that has data.
 func (p *Read) requiresFreshness() bool {
-	return p.wanted.Level != Stale || len(p.wanted.Applied) > 0 || p.wanted.MaxStaleness != 0
+	return p.wanted.Level != topology.Stale || len(p.wanted.Applied) > 0 || p.wanted.MaxStaleness != 0
 }
 
 // NotSynced returns the shards that must be synced on a node before they are read there. If there are none, life is
@@ -362,7 +360,7 @@ func (p *Read) NotSynced(name string, of []int) (late []int, life uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.relaxed {
-		p.noteAge(UnknownAge)
+		p.noteAge(topology.UnknownAge)
 		return nil, 0
 	}
 	for _, s := range of {

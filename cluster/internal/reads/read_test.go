@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // TestReadSurvivesLossOfAnotherShard: a replica that leaves a node during a read does not fail the shards that
@@ -27,7 +28,7 @@ func TestReadSurvivesLossOfAnotherShard(t *testing.T) {
 		require.NoError(t, err)
 		// read returns the node that served each shard, if source has lost the given ones.
 		read := func(lost ...int) (map[int]string, error) {
-			p, served := svc.NewRead(Wanted{}), map[int]string{}
+			p, served := svc.NewRead(topology.Freshness{}), map[int]string{}
 			var mu sync.Mutex
 			return served, p.each(t.Context(), []int{moved, single}, true, func(_ context.Context, name string, of []int) error {
 				if name == source && slices.ContainsFunc(of, func(s int) bool { return slices.Contains(lost, s) }) {
@@ -55,7 +56,7 @@ func TestReadAvoidsUnhealthyNode(t *testing.T) {
 		c := newFakeCluster(t, "n1 n2", "n1")
 		assign := func(unhealthy string) map[string][]int {
 			c.unhealthy = unhealthy
-			byNode, _ := c.nodes["n4"].svc.NewRead(Wanted{}).Assign([]int{0, 1})
+			byNode, _ := c.nodes["n4"].svc.NewRead(topology.Freshness{}).Assign([]int{0, 1})
 			return byNode
 		}
 		require.Equal(t, map[string][]int{"n1": {0, 1}}, assign("n2"))
@@ -83,14 +84,14 @@ func TestIsolatedReplica(t *testing.T) {
 		n.isolated.Store(true)
 		c.write("n2", 1)
 		for _, test := range []struct {
-			wanted Wanted
+			wanted topology.Freshness
 			series int
 			age    time.Duration
 		}{
-			{Wanted{Level: Stale}, 10, 0},
-			{Wanted{Level: Stale, MaxStaleness: 2 * time.Hour}, 0, time.Hour},
-			{Wanted{Level: Leader}, 10, 0},
-			{Wanted{Level: Linearizable}, 10, 0},
+			{topology.Freshness{Level: topology.Stale}, 10, 0},
+			{topology.Freshness{Level: topology.Stale, MaxStaleness: 2 * time.Hour}, 0, time.Hour},
+			{topology.Freshness{Level: topology.Leader}, 10, 0},
+			{topology.Freshness{Level: topology.Linearizable}, 10, 0},
 		} {
 			ctx, age, err := n.svc.Sync(t.Context(), test.wanted)
 			require.NoError(t, err)
@@ -106,11 +107,11 @@ func TestIsolatedReplica(t *testing.T) {
 func TestPartialRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newFakeCluster(t, "n2", "n9").nodes["n1"].svc
-		_, _, err := svc.Sync(t.Context(), Wanted{})
+		_, _, err := svc.Sync(t.Context(), topology.Freshness{})
 		require.ErrorIs(t, err, model.ErrUnavailable)
-		_, _, err = svc.Sync(t.Context(), Wanted{Partial: true, NoWarnings: true})
+		_, _, err = svc.Sync(t.Context(), topology.Freshness{Partial: true, NoWarnings: true})
 		require.ErrorIs(t, err, model.ErrUnavailable)
-		ctx, _, err := svc.Sync(t.Context(), Wanted{Partial: true})
+		ctx, _, err := svc.Sync(t.Context(), topology.Freshness{Partial: true})
 		require.NoError(t, err)
 		require.Equal(t, []string{"shards [1] are missing: no node with a replica can be reached"}, Warnings(ctx))
 	})

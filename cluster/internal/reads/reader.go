@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // Reader implements cluster.Node.Reader.
@@ -39,7 +40,7 @@ func Warnings(ctx context.Context) []string {
 func Age(ctx context.Context) time.Duration {
 	p, ok := ctx.Value(readKey{}).(*Read)
 	if !ok || p.age == nil {
-		return UnknownAge
+		return topology.UnknownAge
 	}
 	return time.Duration(p.age.Load())
 }
@@ -212,7 +213,7 @@ func (r *reader) Metadata(ctx context.Context, metric string) ([]model.Metadata,
 		if p.metaBehind() {
 			return nil, errMetaUnreachable
 		}
-		if meta := p.local[int(wire.MetaGroup)]; meta != nil && p.wanted.acceptsAnyAge() {
+		if meta := p.local[int(wire.MetaGroup)]; meta != nil && p.wanted.AcceptsAnyAge() {
 			p.noteAge(meta.Staleness(p.svc.opts.Now()))
 		}
 	}

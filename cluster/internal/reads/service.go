@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // feedWait and workWait are below rpc.SilenceTimeout, so a node without a result responds before it counts as silent.
@@ -56,9 +57,9 @@ type Locator interface {
 // Freshness waits for local replicas to catch up.
 type Freshness interface {
 	// Sync waits until they have the consistency w, and returns their maximum staleness.
-	Sync(ctx context.Context, w *Wanted, replicas []Replica) (time.Duration, error)
+	Sync(ctx context.Context, w *topology.Freshness, replicas []Replica) (time.Duration, error)
 	// CatchUp waits until they have applied the read index of their leaders.
-	CatchUp(ctx context.Context, level Level, replicas []Replica) error
+	CatchUp(ctx context.Context, level topology.Level, replicas []Replica) error
 }
 
 // Map is the local copy of the cluster map.

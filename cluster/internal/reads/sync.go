@@ -15,44 +15,13 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
-
-// Level is the consistency level of a read.
-type Level int
-
-// Consistency levels. Package cluster documents them.
-const (
-	Stale Level = iota
-	Leader
-	Linearizable
-)
-
-// Wanted specifies the consistency and completeness that a read requires.
-type Wanted struct {
-	Level Level
-	// MaxStaleness limits the age of the data in a Stale read. An older replica must first catch up with its leader. 0
-	// means no limit, but a read of outdated data then has a warning.
-	MaxStaleness time.Duration
-	// Applied lists log entries that the read must see.
-	Applied model.Applied
-	// Partial lets a read omit the shards that have no reachable replica; see Warnings. The read still fails if a node
-	// fails after series were selected on it.
-	Partial bool
-	// NoWarnings specifies that the caller cannot report warnings. A Partial read then fails instead of omitting a
-	// shard or returning data that is older than requested. A Stale read without MaxStaleness requires current replicas.
-	NoWarnings bool
-	// Held is for subscribers of feeds. It applies the requirements to all local replicas that serve feeds, even if
-	// another node could meet them sooner. Without Partial, the feeds must also include Applied, whatever their
-	// source.
-	Held bool
-	// Metadata applies the requirements only to the metadata, which every node stores. No shard is read.
-	Metadata bool
-}
 
 // Sync implements cluster.Node.Sync. w.Applied must name only shards that this node knows.
-func (svc *Service) Sync(ctx context.Context, w Wanted) (context.Context, time.Duration, error) {
+func (svc *Service) Sync(ctx context.Context, w topology.Freshness) (context.Context, time.Duration, error) {
 	p := &Read{svc: svc, wanted: w, age: &atomic.Int64{}, failedOver: &atomic.Bool{}}
-	requiresCurrent := w.NoWarnings && w.acceptsAnyAge()
+	requiresCurrent := w.NoWarnings && w.AcceptsAnyAge()
 	if requiresCurrent {
 		p.wanted.MaxStaleness = svc.opts.LivenessTimeout
 	}
@@ -134,7 +103,7 @@ func (p *Read) syncOnce(ctx context.Context) (time.Duration, error) {
 		p.Relax()
 		p.Warn("the data may be older than requested: " + err.Error())
 		if len(elsewhere) > 0 {
-			return UnknownAge, nil
+			return topology.UnknownAge, nil
 		}
 		return p.svc.stalest(all), nil
 	}
@@ -200,7 +169,7 @@ func (p *Read) SyncOn(ctx context.Context, name string, shards []int) (time.Dura
 }
 
 // callSync brings replicas on another node to the consistency w, and returns their maximum staleness.
-func (p *Read) callSync(ctx context.Context, name string, w *Wanted, shards []int) (Source, time.Duration, error) {
+func (p *Read) callSync(ctx context.Context, name string, w *topology.Freshness, shards []int) (Source, time.Duration, error) {
 	req := wire.PutUvarints(nil, uint64(w.Level), uint64(w.MaxStaleness), uint64(len(w.Applied)))
 	for _, a := range w.Applied {
 		req = wire.PutUvarints(req, uint64(a.Shard), a.Index)
@@ -237,7 +206,7 @@ func (p *Read) noteSynced(at Source, shards []int) {
 // handleSync handles the request of callSync.
 func (svc *Service) handleSync(ctx context.Context, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
-	w := Wanted{Level: Level(d.Uvarint()), MaxStaleness: time.Duration(d.Uvarint())}
+	w := topology.Freshness{Level: topology.Level(d.Uvarint()), MaxStaleness: time.Duration(d.Uvarint())}
 	for k := d.Uvarint(); k > 0 && !d.Bad; k-- {
 		w.Applied = append(w.Applied, model.ShardIndex{Shard: d.Count(), Index: d.Uvarint()})
 	}

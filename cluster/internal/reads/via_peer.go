@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // A partition may separate a follower from its leader while both can reach a third node. The group remains
@@ -22,7 +23,7 @@ func (p *Read) behind(g Replica, now time.Time) bool {
 	}) {
 		return true
 	}
-	return g.Recovering() || p.wanted.Level != Stale || p.wanted.MaxStaleness > 0 && g.Staleness(now) > p.wanted.MaxStaleness
+	return g.Recovering() || p.wanted.Level != topology.Stale || p.wanted.MaxStaleness > 0 && g.Staleness(now) > p.wanted.MaxStaleness
 }
 
 // splitByContact separates the local replicas that can reach the required consistency from those whose shards may
@@ -84,7 +85,7 @@ func (p *Read) syncHereOrViaPeer(ctx context.Context, groups []Replica) syncOutc
 	go func() {
 		q := p.strict()
 		if slices.ContainsFunc(groups, Replica.Recovering) { // a stale peer may lack the same entries
-			q.wanted.Level = max(q.wanted.Level, Leader)
+			q.wanted.Level = max(q.wanted.Level, topology.Leader)
 		}
 		age, err := q.syncAt(ctx, shards)
 		ended <- syncOutcome{age, err, q}

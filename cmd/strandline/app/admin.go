@@ -1,14 +1,19 @@
 package app
 
-import "github.com/strandline-db/strandline/cmd/strandline/internal/admin"
+import (
+	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
+)
 
 // adminFeature serves the administration of the storage and the cluster.
 type adminFeature struct {
-	featureDefaults
+	wiring.FeatureDefaults
+	env *environment
 	*admin.Service
 }
 
-func (f *adminFeature) start(s *services) error {
-	f.Service = &admin.Service{DB: s.store.db, Cluster: s.store.cluster, Reader: s.store.reader(), Settings: s.env.reloads.current}
+// Start implements wiring.Feature.
+func (f *adminFeature) Start(c *wiring.Core) error {
+	f.Service = &admin.Service{DB: c.DB, Cluster: f.env.node.member(), Reader: c.Stored, Settings: f.env.reloads.current}
 	return nil
 }

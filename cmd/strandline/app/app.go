@@ -86,7 +86,7 @@ func (c *Config) ensureDefaults() {
 }
 
 // run runs a server until it stops. It calls onStarted once the storage is open and all features are serving.
-func run(ctx context.Context, c Config, onStarted func(*services)) error {
+func run(ctx context.Context, c Config, onStarted func(*wiring.Core)) error {
 	c.ensureDefaults()
 	if c.Listener != nil {
 		defer c.Listener.Close()
@@ -102,7 +102,7 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 	if initial.AutoReload {
 		files.recordFirstLoad(initial.digestFiles(c.SettingsFile), started)
 	}
-	env := newEnvironment(initial.Config, c)
+	env := newEnvironment(initial, c)
 	opened := make(chan struct{})
 	if c.OwnsProcess {
 		limitPooledBuffers()
@@ -121,9 +121,8 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 
 	// 2. Listen. Endpoints that need the storage respond with 503 until they are mounted.
 	requests := make(lifecycleRequests)
-	all := newServices(env, coreOptions(env))
-	front := all.front
-	if err := front.listen(env, requests); err != nil {
+	front := newCore(env, coreOptions(env))
+	if err := front.listen(requests); err != nil {
 		return err
 	}
 	defer front.closeAuditLog()
@@ -139,27 +138,20 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 	}
 
 	// 3. Start the storage engine, and accept writes while it replays the WAL.
-	starting, err := startEngine(env, all.Core)
+	starting, err := startEngine(env, front.Core)
 	if err != nil {
 		return errors.Join(err, front.ShutdownServer())
 	}
 	defer s3.CloseIdleConnections(starting.objects)
-	in := &instance{config: c, env: env, front: front, settings: initial, files: files, requests: requests, failed: starting.failed,
+	in := &instance{config: c, env: env, front: front, files: files, requests: requests, failed: starting.failed,
 		onStarted: onStarted}
-	mountErr := front.mountWrites(env, starting.engine)
+	mountErr := front.mountWrites(starting.engine)
 
-	// 4. Finish opening the storage and start the services. This can take minutes, so it runs in
+	// 4. Finish opening the storage and start the features. This can take minutes, so it runs in
 	// the background while the main loop handles reloads and shutdown.
-	in.startup = startInBackground(func(ctx context.Context) (*services, error) {
-		store, err := starting.open(ctx, env, front.Addr, initial)
-		if err != nil {
-			return nil, err
-		}
+	in.startup = startInBackground(func(ctx context.Context) error {
 		defer close(opened)
-		if err := all.start(store); err != nil {
-			return nil, err
-		}
-		return all, nil
+		return startFeatures(ctx, env, front.Core, starting.engine, initial)
 	})
 	if mountErr != nil {
 		return errors.Join(mountErr, in.abort())
@@ -172,14 +164,13 @@ type instance struct {
 	config   Config
 	env      *environment
 	front    *frontend
-	settings *settings // most recently loaded
 	files    fileWatch
 	requests lifecycleRequests
 	failed   <-chan error // receives a storage failure
 	startup  *startup     // nil once it has finished
-	services *services    // nil until startup has succeeded
+	core     *wiring.Core // nil until startup has succeeded
 
-	onStarted func(*services) // see run
+	onStarted func(*wiring.Core) // see run
 }
 
 // serve handles events until the server stops.
@@ -197,20 +188,19 @@ func (in *instance) serve(ctx context.Context) error {
 			}
 			started = nil
 			pollReady = in.reportReady()
-			in.onStarted(in.services)
+			in.onStarted(in.core)
 			defer wiring.Background(func(ctx context.Context) { in.retireIfRemoved(ctx, retired) })()
-			store := in.services.store
 			var stopWatch func()
-			savedFilesChanged, stopWatch = wiring.WatchSavedFiles(store.db)
+			savedFilesChanged, stopWatch = wiring.WatchSavedFiles(in.core.DB)
 			defer stopWatch()
 			in.updateEmbeddedFiles() // They may have arrived before the watch began.
-			defer wiring.Background(func(ctx context.Context) { defaultsKnown <- store.awaitDefaults(ctx) })()
+			defer wiring.Background(func(ctx context.Context) { defaultsKnown <- in.env.node.awaitCreation(ctx, in.core.DB) })()
 			defer wiring.Background(func(ctx context.Context) { in.front.keepResourceIdentity(ctx, in.env.cfg) })()
 		case err := <-defaultsKnown:
 			if err != nil {
 				continue
 			}
-			warnAboutOldDefaults(in.env.log, in.services.store.db, in.settings.Config)
+			warnAboutOldDefaults(in.env.log, in.core.DB, in.env.settings.Config)
 		case <-savedFilesChanged:
 			in.updateEmbeddedFiles()
 		case <-retired:
@@ -242,18 +232,26 @@ func (in *instance) serve(ctx context.Context) error {
 	}
 }
 
-// finishStartup configures the services that have started and mounts their endpoints.
-func (in *instance) finishStartup() error {
-	s := in.startup
+// awaitStartup waits for the part of the startup that runs in the background.
+func (in *instance) awaitStartup() error {
+	<-in.startup.done
+	err := in.startup.err
 	in.startup = nil
-	in.services = s.services
-	if s.err != nil {
-		return s.err
+	if err == nil {
+		in.core = in.front.Core
 	}
-	in.updateSettings(in.settings)
-	in.services.reportConditions()
-	in.services.compareAccess()
-	if err := in.services.Mount(); err != nil {
+	return err
+}
+
+// finishStartup configures the features that have started and mounts their endpoints.
+func (in *instance) finishStartup() error {
+	if err := in.awaitStartup(); err != nil {
+		return err
+	}
+
+	in.env.savedFiles = wiring.SavedArchive(in.core.DB)
+	in.setSettings(in.env.settings)
+	if err := in.core.Mount(); err != nil {
 		return err
 	}
 	if err := in.env.health.ready(); err != nil {
@@ -265,7 +263,7 @@ func (in *instance) finishStartup() error {
 // retireIfRemoved rejects all reads and writes as soon as the node is removed from its cluster, and closes
 // retired when the cluster no longer needs its vote.
 func (in *instance) retireIfRemoved(ctx context.Context, retired chan<- struct{}) {
-	node := in.env.health.cluster.Load()
+	node := in.env.cluster
 	if node == nil || node.AwaitRemoval(ctx) != nil {
 		return
 	}
@@ -292,10 +290,12 @@ func (in *instance) stop(reason string) error {
 	in.env.health.stopping.Store(true)
 	in.config.OnStopping()
 	in.env.log.Info("stopping", "signal", reason)
-	if in.services == nil { // still replaying the WAL, so there is nothing to flush
+	if in.core == nil { // still replaying the WAL, so there is nothing to flush
 		return in.abort()
 	}
-	return in.services.shutdown()
+
+	in.env.node.leave()
+	return in.core.Shutdown()
 }
 
 // abort stops the server without a flush, because the storage has failed or is not open yet.
@@ -306,29 +306,27 @@ func (in *instance) abort() error {
 	}
 	if in.startup != nil {
 		in.startup.cancel()
-		<-in.startup.done
-		in.services = in.startup.services
+		_ = in.awaitStartup() // It has cleaned up after a failure, which the cancellation may have caused.
 	}
-	if in.services != nil {
-		err = errors.Join(err, in.services.close())
+	if in.core != nil {
+		err = errors.Join(err, in.core.Close())
 	}
 	return err
 }
 
 // startup is the part of the startup that runs in the background.
 type startup struct {
-	cancel   context.CancelFunc // stops waiting for other cluster nodes
-	done     chan struct{}      // closed when services and err are set
-	services *services
-	err      error
+	cancel context.CancelFunc // stops waiting for other cluster nodes
+	done   chan struct{}      // closed when err is set
+	err    error
 }
 
-func startInBackground(start func(context.Context) (*services, error)) *startup {
+func startInBackground(start func(context.Context) error) *startup {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &startup{cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(s.done)
-		s.services, s.err = start(ctx)
+		s.err = start(ctx)
 	}()
 	return s
 }

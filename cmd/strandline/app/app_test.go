@@ -112,13 +112,13 @@ func newTestInstance(t *testing.T, log io.Writer) *instance {
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := newEnvironment(s.Config, c)
-	return &instance{config: c, env: env, settings: s, front: newServices(env, coreOptions(env)).front, startup: &startup{}}
+	env := newEnvironment(s, c)
+	return &instance{config: c, env: env, front: newCore(env, coreOptions(env)), startup: &startup{}}
 }
 
 func TestStorageFailureEndsRun(t *testing.T) {
 	in := newTestInstance(t, t.Output())
-	if err := in.front.listen(in.env, nil); err != nil {
+	if err := in.front.listen(nil); err != nil {
 		t.Fatal(err)
 	}
 	cause, failed := errors.New("disk is gone"), make(chan error, 1)

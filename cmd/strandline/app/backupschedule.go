@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
@@ -29,16 +30,21 @@ const backupRetry = 10 * time.Minute
 type schedule struct {
 	cfg       *config.Config
 	log       *slog.Logger
-	store     *storage
+	db        *engine.DB
+	member    *cluster.Node // nil on a standalone server
 	succeeded prometheus.Gauge
 	at, bytes prometheus.Gauge
 }
 
 // backupFeature creates backups according to backup-schedule.
-type backupFeature struct{ featureDefaults }
+type backupFeature struct {
+	wiring.FeatureDefaults
+	env *environment
+}
 
-func (backupFeature) startTasks(all *services) (stop func()) {
-	env, store := all.env, all.store
+// StartTasks implements wiring.Feature.
+func (f *backupFeature) StartTasks(c *wiring.Core) (stop func()) {
+	env := f.env
 	if env.cfg.BackupSchedule == "" {
 		return func() {}
 	}
@@ -47,7 +53,7 @@ func (backupFeature) startTasks(all *services) (stop func()) {
 		env.reg.MustRegister(g)
 		return g
 	}
-	s := &schedule{cfg: env.cfg, log: env.log, store: store,
+	s := &schedule{cfg: env.cfg, log: env.log, db: c.DB, member: env.node.member(),
 		succeeded: gauge("last_successful", "Whether the last scheduled backup was created and verified. 1 before the first backup."),
 		at:        gauge("last_success_timestamp_seconds", "Start time of the last verified scheduled backup, in Unix seconds. 0 if there has been none since startup."),
 		bytes:     gauge("last_bytes", "Size of the last verified scheduled backup in bytes, including files shared with other backups."),
@@ -81,12 +87,12 @@ func (s *schedule) run(ctx context.Context) {
 
 // backup makes and verifies the backup that is due at the given time, and prunes old backups.
 func (s *schedule) backup(ctx context.Context, at time.Time) error {
-	o := admin.BackupOptions(s.store.cluster, s.cfg.BackupDir)
+	o := admin.BackupOptions(s.member, s.cfg.BackupDir)
 	o.Verify = true
 	name := at.UTC().Format(scheduledName)
 	b, err := s.create(ctx, name, o)
 	if errors.Is(err, engine.ErrBackupExists) && s.madeByCluster(name, o) == nil {
-		name += "-" + s.store.db.BackupStore(o)
+		name += "-" + s.db.BackupStore(o)
 		b, err = s.create(ctx, name, o)
 	}
 	if errors.Is(err, engine.ErrBackupExists) {
@@ -122,7 +128,7 @@ func (s *schedule) madeByCluster(name string, o *engine.BackupOptions) *engine.B
 func (s *schedule) create(ctx context.Context, name string, o *engine.BackupOptions) (*engine.Backup, error) {
 	report := rate.Sometimes{Interval: backupRetry}
 	for {
-		if b, err := s.store.db.Backup(ctx, name, o); !errors.Is(err, engine.ErrBackupRuns) {
+		if b, err := s.db.Backup(ctx, name, o); !errors.Is(err, engine.ErrBackupRuns) {
 			return b, err
 		}
 		report.Do(func() { s.log.Info("a scheduled backup is waiting for another backup to finish", "name", name) })
@@ -152,7 +158,7 @@ func (s *schedule) prune(o *engine.BackupOptions, newest time.Time) error {
 		if err != nil || b.Name != name || name != at.Format(scheduledName) && name != at.Format(scheduledName)+"-"+b.Store {
 			continue
 		}
-		if s.store.db.OwnsBackup(b, o) {
+		if s.db.OwnsBackup(b, o) {
 			own = append(own, name)
 		} else {
 			others = append(others, name)
@@ -162,7 +168,7 @@ func (s *schedule) prune(o *engine.BackupOptions, newest time.Time) error {
 		s.log.Info("backup-dir contains scheduled backups of another store or an earlier version; they are not pruned", "count", len(others), "oldest", others[0])
 	}
 	for _, name := range own[:max(0, len(own)-s.cfg.BackupKeep)] {
-		if err := s.store.db.RemoveBackup(name, o); errors.Is(err, engine.ErrWrongDirectory) {
+		if err := s.db.RemoveBackup(name, o); errors.Is(err, engine.ErrWrongDirectory) {
 			s.log.Warn("an old scheduled backup was not removed because it cannot be verified as this server's own", "err", err)
 		} else if err != nil {
 			return err

@@ -1,64 +1,88 @@
 package app
 
 import (
-	"context"
 	"slices"
-	"time"
 
-	"github.com/strandline-db/strandline/cluster"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/collect"
+	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/rules"
 )
 
-// startCollector starts the collection of samples. It scrapes nothing, and does not use the rules, until
-// collectFeature reloads it.
-func (s *services) startCollector() (err error) {
-	env := s.env
-	o := collect.Options{
+// collectorFeature creates the collector, whose state the Prometheus API and the rules need. It scrapes nothing, and does
+// not use the rules, until collectionFeature reloads it.
+type collectorFeature struct {
+	wiring.FeatureDefaults
+	env     *environment
+	front   *frontend
+	service *collect.Collector
+}
+
+// Start implements wiring.Feature.
+func (f *collectorFeature) Start(c *wiring.Core) (err error) {
+	env := f.env
+	f.service, err = collect.Start(collect.Options{
 		Settings:          env.cfg,
-		Ingest:            s.Ingest,
-		OTLP:              s.front.otlp,
-		Storage:           s.Query.Queryable(),
-		Appender:          s.Arrivals.Observing(s.store.db),
-		Paused:            func() bool { return !s.standby.Active() },
-		SetRules:          func(groups []rules.GroupSpec) { s.Rules.Catalog.SetConfigured(groups) },
-		SetAlertmanagers:  func(groups []alertmanager.Group) { s.Rules.Sender.Set(groups) },
+		Node:              c.Node,
+		ConfigWarnings:    env.node.scrapeWarnings,
+		Ingest:            c.Ingest,
+		OTLP:              f.front.otlp,
+		Storage:           c.Query.Queryable(),
+		Appender:          c.Arrivals.Observing(c.DB),
+		SetRules:          func(groups []rules.GroupSpec) { c.Rules.Catalog.SetConfigured(groups) },
+		SetAlertmanagers:  func(groups []alertmanager.Group) { c.Rules.Sender.Set(groups) },
 		ScrapeMemoryBytes: env.memory().scrape,
 		KafkaMemoryBytes:  env.memory().kafka,
-		KafkaIdentity:     s.kafkaIdentity,
+		KafkaIdentity:     kafkaIdentity{env, c.DB}.record,
 		Budget:            env.budget,
 		UserAgent:         "Strandline/" + env.version,
 		OwnsProcess:       env.host.OwnsProcess,
 		Dial:              env.dial,
 		Logger:            env.log,
 		Registerer:        env.reg,
-	}
-	if node := s.store.cluster; node != nil {
-		o.Cluster = scrapeCluster{s.assignment.Work(assign.Targets), node}
-		o.Placement = s.assignment.Work(assign.Targets)
-	}
-	s.collector, err = collect.Start(o)
+	})
 	return err
 }
 
-// collectFeature reloads and stops the collector, and serves its routes. The collector starts before all features,
-// because the Prometheus API and the rules need its state.
-type collectFeature struct {
-	featureDefaults
-	*collect.Collector
-}
-
-func (f *collectFeature) start(s *services) error {
-	f.Collector = s.collector
+// Drain closes the collector if the start of a later feature has failed. Otherwise, collectionFeature has done that.
+func (f *collectorFeature) Drain() error {
+	f.service.Close()
 	return nil
 }
 
-// Problems implements wiring.Service.
-func (f *collectFeature) Problems() []condition.Problem {
-	return collectorProblems(f.Collector.Problems())
+// collectionFeature reloads and stops the collector, and serves its routes.
+type collectionFeature struct {
+	wiring.FeatureDefaults
+	env           *environment
+	collector     *collectorFeature
+	ownSeries     *ownSeriesFeature
+	embeddedFiles *embeddedFilesFeature
+}
+
+// Routes implements wiring.Feature.
+func (f *collectionFeature) Routes() []api.Route { return f.collector.service.Routes() }
+
+// Calls implements wiring.Feature.
+func (f *collectionFeature) Calls() []httpjson.CallHandler { return f.collector.service.Calls() }
+
+// StartTasks implements wiring.Feature.
+func (f *collectionFeature) StartTasks(*wiring.Core) (stop func()) { return f.collector.service.Close }
+
+// Reload implements wiring.Feature.
+func (f *collectionFeature) Reload(*wiring.Core) {
+	loaded := f.env.settings
+	parser, defaults := ruleDefaults(loaded.Config)
+	groups := slices.Concat(withoutUnchangedCopies(loaded.groups), f.embeddedFiles.groups)
+	f.ownSeries.restrictBuiltInAlerts(groups)
+	f.collector.service.Reload(loaded.collection, collect.Rules{Groups: groups, Parser: parser, Defaults: defaults})
+}
+
+// Problems implements wiring.Feature.
+func (f *collectionFeature) Problems() []condition.Problem {
+	return collectorProblems(f.collector.service.Problems())
 }
 
 // collectorProblems assigns a condition to each cause.
@@ -77,52 +101,4 @@ func collectorProblems(p collect.Problems) []condition.Problem {
 		condition.SamplesRefused.From(p.KafkaRejected),
 		condition.KafkaSamplesMissing.From(p.KafkaMissing),
 	)
-}
-
-func (f *collectFeature) startTasks(*services) (stop func()) { return f.Close }
-
-func (f *collectFeature) reload(s *services, c *settings) {
-	parser, defaults := ruleDefaults(c.Config)
-	groups := slices.Concat(withoutUnchangedCopies(c.groups), s.embeddedFiles.groups)
-	s.ownSeries.restrictBuiltInAlerts(groups)
-	f.Reload(c.collection, collect.Rules{Groups: groups, Parser: parser, Defaults: defaults})
-}
-
-// scrapeCluster implements collect.Cluster.
-type scrapeCluster struct {
-	*assign.Work
-	node *cluster.Node
-}
-
-// OfferUnits implements collect.Cluster.
-func (c scrapeCluster) OfferUnits(versions map[uint64]uint64, sources map[uint64][]uint64, incomplete map[uint64]bool) {
-	converted := make(map[uint64]assign.Source, len(sources))
-	for id, units := range sources {
-		converted[id] = assign.Source{Units: units, Incomplete: incomplete[id]}
-	}
-	c.OfferWithSources(versions, converted)
-}
-
-// Now implements collect.Cluster.
-func (c scrapeCluster) Now() time.Time { return c.node.Now() }
-
-// UnavailableSeries implements collect.Cluster.
-func (c scrapeCluster) UnavailableSeries() func(key []byte) bool { return c.node.UnavailableSeries() }
-
-// Leads implements collect.Cluster.
-func (c scrapeCluster) Leads() bool { return c.node.LeadsMetadata() }
-
-// ConfigWarnings implements collect.Cluster.
-func (c scrapeCluster) ConfigWarnings() (warnings []string) {
-	for _, d := range c.node.SettingDifferences() {
-		if d.Setting == "scrape" || d.Setting == "scrape-config" {
-			warnings = append(warnings, differenceText(d))
-		}
-	}
-	return warnings
-}
-
-// AskMetadataLeader implements collect.Cluster.
-func (c scrapeCluster) AskMetadataLeader(ctx context.Context, path, query string) (int, []byte, error) {
-	return c.node.AskMetadataLeader(ctx, path, query)
 }

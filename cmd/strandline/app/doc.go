@@ -14,8 +14,11 @@
 //  2. Listen for HTTP requests (frontend.go). Health checks and /metrics work from here on.
 //  3. Open the storage engine and start the cluster node (storage.go). Writes are accepted while the
 //     WAL is being replayed.
-//  4. Start the features that need the open storage, and mount their routes. services.go lists everything that this
-//     package adds to the shared wiring, which is in cmd/strandline/internal/wiring.
+//  4. Start the features that need the open storage, and mount their routes. features.go lists them, including
+//     those of the shared wiring in cmd/strandline/internal/wiring.
+//
+// Features learn about a cluster or a standby only through the node, which is standalone (node.go) or a member of a
+// cluster (clusternode.go).
 //
 // The package does not handle signals or exit the process. Unless [Config.OwnsProcess] is set, it changes no
 // process-wide setting. A process can run several servers concurrently if each has its own data directory.

@@ -11,10 +11,10 @@ import (
 )
 
 // reportedSettings returns the settings in effect for the API, without secrets.
-func (e *environment) reportedSettings(store *storage) *config.Config {
+func (e *environment) reportedSettings(db *engine.DB) *config.Config {
 	c := e.reloads.current().Redacted()
-	values := derivedValues(c, e.initialLimit, maxOpenFiles(), store.db.MaxSeries())
-	values["kafka-group"] = store.kafkaGroup()
+	values := derivedValues(c, e.initialLimit, maxOpenFiles(), db.MaxSeries())
+	values["kafka-group"] = kafkaIdentity{e, db}.group()
 	return c.WithValues(values)
 }
 

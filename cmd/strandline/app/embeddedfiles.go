@@ -16,43 +16,46 @@ import (
 // embeddedFilesFeature continues the rules, SLOs and dashboards of a program that has used the data with package embedded.
 // The groups keep their identity, so their alerts continue too. Only the main loop uses its fields.
 type embeddedFilesFeature struct {
-	featureDefaults
-	archive    []byte // as of the last reload
+	wiring.FeatureDefaults
+	env        *environment
 	groups     []rules.GroupSpec
 	objectives []slo.Objective
 }
 
-func (f *embeddedFilesFeature) reload(s *services, c *settings) {
-	*f = embeddedFilesFeature{archive: wiring.SavedArchive(s.store.db)}
-	if len(f.archive) == 0 {
+// Reload implements wiring.Feature.
+func (f *embeddedFilesFeature) Reload(core *wiring.Core) {
+	f.groups = nil
+	f.objectives = nil
+	c := f.env.settings
+	if len(f.env.savedFiles) == 0 {
 		return
 	}
 
 	// The server must start even if it cannot use them, because the operator cannot edit these files.
-	if err := f.load(s, c); err != nil {
-		s.env.log.Error("failed to load some files of the program that embedded this data; "+
+	if err := f.load(core, c); err != nil {
+		f.env.log.Error("failed to load some files of the program that embedded this data; "+
 			"add corrected copies to rule-files, slo and dashboards, and set embedded-files to false", "err", err)
 	}
 	if len(f.groups) > 0 {
-		s.env.log.Info("evaluating the rules and SLOs of the program that embedded this data; "+
+		f.env.log.Info("evaluating the rules and SLOs of the program that embedded this data; "+
 			"set alertmanagers to deliver their alerts, or embedded-files to false to stop them", "groups", len(f.groups), "slos", len(f.objectives))
 	}
 }
 
-func (f *embeddedFilesFeature) load(s *services, c *settings) error {
-	hasOwnFiles := s.env.host.Files != nil
+func (f *embeddedFilesFeature) load(core *wiring.Core, c *settings) error {
+	hasOwnFiles := f.env.host.Files != nil
 	if !c.EmbeddedFiles {
 		if hasOwnFiles {
 			return nil
 		}
-		return s.Dashboards.SetShipped(nil)
+		return core.Dashboards.SetShipped(nil)
 	}
 
-	files, err := zip.NewReader(bytes.NewReader(f.archive), int64(len(f.archive)))
+	files, err := zip.NewReader(bytes.NewReader(f.env.savedFiles), int64(len(f.env.savedFiles)))
 	if err != nil {
 		return err
 	}
-	sloErr := f.loadSLOs(files, c, s.env.log)
+	sloErr := f.loadSLOs(files, c, f.env.log)
 
 	// Config.Files is the current version of the rules and dashboards, but its SLOs are not read.
 	if hasOwnFiles {
@@ -61,9 +64,9 @@ func (f *embeddedFilesFeature) load(s *services, c *settings) error {
 
 	dashboards, dashboardErr := wiring.DashboardsOf(files)
 	if dashboardErr == nil {
-		dashboardErr = s.Dashboards.SetShipped(dashboards)
+		dashboardErr = core.Dashboards.SetShipped(dashboards)
 	}
-	return errors.Join(sloErr, f.loadRules(files, c, s.env.log), dashboardErr)
+	return errors.Join(sloErr, f.loadRules(files, c, f.env.log), dashboardErr)
 }
 
 // loadSLOs adds the SLOs whose names are not configured.
@@ -114,8 +117,8 @@ func (f *embeddedFilesFeature) loadRules(files fs.FS, c *settings, log *slog.Log
 
 // updateEmbeddedFiles applies the saved files if they have changed. A new node or standby receives them after it has started.
 func (in *instance) updateEmbeddedFiles() {
-	s := in.services
-	if !bytes.Equal(s.embeddedFiles.archive, wiring.SavedArchive(s.store.db)) {
-		s.apply(in.settings)
+	if archive := wiring.SavedArchive(in.core.DB); !bytes.Equal(archive, in.env.savedFiles) {
+		in.env.savedFiles = archive
+		in.core.Reload()
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
 
-	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/mempool"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/config"
@@ -18,7 +18,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// environment holds what every component uses. It is safe for concurrent use.
+// environment holds what every component uses. It is safe for concurrent use, except for the inputs of Reload.
 type environment struct {
 	cores *coreLimiter // nil: GOMAXPROCS is left unchanged
 
@@ -39,18 +39,33 @@ type environment struct {
 	initialLimit int64
 	// certificates receives each certificate file once it has been loaded.
 	certificates *certificateWatch
-	// accessCompared is set once this node has compared its access settings with those of the other nodes.
-	accessCompared atomic.Bool
+
+	node    localNode
+	cluster *clusterNode // equals node, or is nil on a standalone server
+	role    *pairRole    // of node
+
+	// These are the inputs of Reload. Only the main loop, which calls it, may use them.
+	settings   *settings // most recently loaded
+	savedFiles []byte    // see wiring.SavedArchive
 }
 
-func newEnvironment(c *config.Config, host Config) *environment {
-	e := &environment{cfg: c, host: host, dial: dialerOf(host.Network), version: host.Version, reg: host.registry}
+func newEnvironment(initial *settings, host Config) *environment {
+	c := initial.Config
+	e := &environment{cfg: c, settings: initial, host: host, dial: dialerOf(host.Network), version: host.Version, reg: host.registry}
 	setLevel(&e.level, c.LogLevel)
 	e.log = slog.New(server.LogHandler(slog.NewTextHandler(host.Log, &slog.HandlerOptions{Level: &e.level})))
 	e.certificates = newCertificateWatch(e.log)
 	e.reg.MustRegister(e.certificates, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	e.reloads = newReloadStatus(c, e.reg)
 	e.logWarnings(c)
+
+	e.role = &pairRole{hasPeer: c.Standby.At != "" || c.Standby.Of != ""}
+	e.node = standaloneNode{pairRole: e.role, dir: c.Data}
+	if c.ClusterNode != "" {
+		e.cluster = newClusterNode(c, e.role)
+		e.node = e.cluster
+	}
+	e.health.node = e.node
 	return e
 }
 
@@ -83,12 +98,24 @@ func (e *environment) flushTraces() {
 // externalLabels returns the external labels in effect.
 func (e *environment) externalLabels() labels.Labels { return e.reloads.current().ExternalLabels }
 
+// relabelConfigs returns the relabeling rules of writes that are in effect.
+func (e *environment) relabelConfigs() []*relabel.Config {
+	return e.reloads.current().WriteRelabelConfigs
+}
+
+// warnAboutUnusedGatherer logs that the settings keep the program's metrics from being stored.
+func (e *environment) warnAboutUnusedGatherer() {
+	if e.host.Gatherer != nil && e.cfg.SelfScrapeInterval == 0 && !e.cfg.Isolated {
+		e.logWarning("the metrics of Config.Gatherer are not stored, because self-scrape-interval is 0")
+	}
+}
+
 // health is the state behind /-/ready. It is safe for concurrent use.
 type health struct {
+	node     localNode
 	stopping atomic.Bool
 	wasReady atomic.Bool
-	waiting  atomic.Pointer[string]       // see cluster.Options.OnWait
-	cluster  atomic.Pointer[cluster.Node] // nil in standalone mode
+	waiting  atomic.Pointer[string] // see cluster.Options.OnWait
 
 	converting atomic.Bool // see cluster.Options.OnConversionWait
 }
@@ -98,18 +125,13 @@ func (h *health) ready() error {
 	if h.stopping.Load() {
 		return errStopping
 	}
-	if node := h.cluster.Load(); node != nil {
-		return node.Ready()
-	}
-	return nil
+	return h.node.checkReady()
 }
 
 // degraded reports whether the node has lost its quorum but still serves reads. A node that has never been ready
-// does not, because its replicas may be outdated. Neither does one that knows of a healthier node. A node that is
-// partitioned from all others does, because it cannot distinguish that from their failure.
+// does not, because its replicas may be outdated.
 func (h *health) degraded() bool {
-	node := h.cluster.Load()
-	return node != nil && h.wasReady.Load() && !h.stopping.Load() && node.LacksQuorum() && node.CheckHealth() == nil
+	return h.wasReady.Load() && !h.stopping.Load() && h.node.readsWithoutQuorum()
 }
 
 // waitingFor describes what startup is waiting for.

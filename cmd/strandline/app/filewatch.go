@@ -32,10 +32,10 @@ func (in *instance) checkFiles() {
 // rereadTokens applies the current contents of the token files. It loads nothing else, so an unfinished or invalid
 // configuration file is neither applied nor able to delay a revocation.
 func (in *instance) rereadTokens() {
-	next := *in.settings
+	next := *in.env.settings
 	var err error
-	next.Config, err = in.settings.RereadTokens()
-	if next.Config != in.settings.Config {
+	next.Config, err = in.env.settings.RereadTokens()
+	if next.Config != in.env.settings.Config {
 		err = errors.Join(err, in.applyTokens(&next))
 	}
 	if first := in.env.reloads.recordTokens(err); first {
@@ -44,10 +44,10 @@ func (in *instance) rereadTokens() {
 }
 
 func (in *instance) applyTokens(next *settings) error {
-	if err := in.front.apply(next.Config, in.env.cfg); err != nil {
+	if err := in.front.apply(next.Config); err != nil {
 		return err
 	}
-	in.updateSettings(next)
+	in.setSettings(next)
 	in.env.log.Info("tokens reloaded")
 	return nil
 }
@@ -57,7 +57,7 @@ func (in *instance) digestFiles() fileDigests {
 	if !in.env.cfg.AutoReload {
 		return nil
 	}
-	return in.settings.digestFiles(in.config.SettingsFile)
+	return in.env.settings.digestFiles(in.config.SettingsFile)
 }
 
 // fileDigests has a hash of the names and contents of the files that match each pattern.

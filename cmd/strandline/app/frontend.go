@@ -23,24 +23,23 @@ import (
 // frontend adds the listener, authentication and OTLP to the HTTP server of the Core. It runs before the storage is open.
 type frontend struct {
 	*wiring.Core
+	env       *environment
 	cert      *server.Certificate // nil without TLS
 	auth      *auth.Authenticator // nil without authentication; only the goroutine that reloads may use it
-	log       *slog.Logger
-	auditFile *os.File // nil if audit events go to the server log
+	auditFile *os.File            // nil if audit events go to the server log
 	otlp      *otlp.Handler
 	loops     forward.LoopGuard
-	gate      writeGate
 }
 
 // listen creates the HTTP server and starts serving.
-func (f *frontend) listen(env *environment, requests lifecycleRequests) (err error) {
-	f.log = env.log
+func (f *frontend) listen(requests lifecycleRequests) (err error) {
+	env := f.env
 	defer func() {
 		if err != nil {
 			f.closeAuditLog()
 		}
 	}()
-	if err := f.newServer(env, requests); err != nil {
+	if err := f.newServer(requests); err != nil {
 		return err
 	}
 
@@ -61,28 +60,25 @@ func (f *frontend) listen(env *environment, requests lifecycleRequests) (err err
 	return nil
 }
 
-func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err error) {
+func (f *frontend) newServer(requests lifecycleRequests) (err error) {
+	env := f.env
 	c := env.cfg
-	f.gate.hasPeer = c.Standby.At != "" || c.Standby.Of != ""
 	conns := maxConnections(c, debug.SetMemoryLimit(-1))
 	o := &server.Options{
 		ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, OwnHosts: ownHosts(c),
-		TenantLabel: c.TenantLabel, AccessDiffers: env.accessDiffers,
+		TenantLabel: c.TenantLabel, AccessDiffers: env.node.accessDiffers,
 		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(conns, maxOpenFiles()),
-		Ready: env.health.ready, Degraded: env.health.degraded, Primary: f.gate.checkPrimary,
+		Ready: env.health.ready, Degraded: env.health.degraded, Primary: env.role.checkPrimary,
 		Waits: env.health.waitingFor, ReadyBeforeMount: env.health.converting.Load, Reload: requests.reload, Quit: requests.quit,
 	}
 	if o.MaxConns < conns {
 		env.log.Warn("connections are limited to fewer than max-connections because half of the open file limit is reserved for storage; raise ulimit -n",
 			"connections", o.MaxConns, "open_files", maxOpenFiles())
 	}
-	if c.ClusterNode != "" {
-		o.SyncRecords = env.syncMetadata
-	}
 	if env.traces != nil {
 		o.Tracer = env.traces
 	}
-	if f.auth, err = newAuthenticator(c, c, nil, f.log); err != nil {
+	if f.auth, err = newAuthenticator(c, c, nil, f.env.log); err != nil {
 		return err
 	}
 	o.Auth = f.auth
@@ -110,13 +106,13 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 	return nil
 }
 
-// Routes implements server.Feature for wiring.Extensions.Writes.
+// Routes implements server.Feature for wiring.Options.WriteRoutes.
 func (f *frontend) Routes() []api.Route { return f.otlp.Routes() }
 
 // Routes returns the route table of the server that [Run] starts, for documentation and tests. The handlers must not
 // be called.
 func Routes() ([]api.Route, error) {
-	s, err := server.New(&server.Options{Features: newServices(nil, wiring.Options{}).HTTPFeatures()})
+	s, err := server.New(&server.Options{Features: newCore(&environment{}, wiring.Options{}).HTTPFeatures()})
 	if err != nil {
 		return nil, err
 	}
@@ -124,10 +120,11 @@ func Routes() ([]api.Route, error) {
 }
 
 // mountWrites mounts the write endpoints on an engine that may still be replaying its WAL.
-func (f *frontend) mountWrites(env *environment, db *engine.Starting) error {
+func (f *frontend) mountWrites(db *engine.Starting) error {
+	env := f.env
 	err := f.StartIngest(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), SpareMemory: spareMemory{env.pool, env.memory().bodies},
-		ForwardChecker: &f.loops, Gate: &f.gate, AcceptFuture: env.cfg.HasMaxFuture(),
+		ForwardChecker: &f.loops, AcceptFuture: env.cfg.HasMaxFuture(),
 	})
 	if err != nil {
 		return err
@@ -135,9 +132,6 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) error {
 
 	f.Ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.memory().relabelCache)
 	f.Ingest.ReserveTeamLabel(f.HTTP.Authenticator().HasTeams())
-	if env.cfg.ClusterNode != "" {
-		f.Drops.Sync = env.syncMetadata
-	}
 	f.Drops.Require(requiredLabels(env.cfg, env.cfg))
 
 	f.otlp = otlp.New(f.Ingest, nil)
@@ -146,8 +140,9 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) error {
 }
 
 // apply applies reloaded settings. If it fails, authentication, relabeling, hosts and origins are unchanged.
-func (f *frontend) apply(c, initial *config.Config) error {
-	a, err := newAuthenticator(c, initial, f.auth, f.log)
+func (f *frontend) apply(c *config.Config) error {
+	initial := f.env.cfg
+	a, err := newAuthenticator(c, initial, f.auth, f.env.log)
 	if err != nil {
 		return err
 	}

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/recordtable"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -31,55 +33,55 @@ var (
 	kafkaInstallationTable = recordtable.Raw[string](kafkaInstallationKey)
 )
 
-// installationID returns the ID of the cluster, or of the standalone data directory.
-func (s *storage) installationID() string {
-	if s.cluster != nil {
-		return s.cluster.ClusterID()
-	}
-	return s.db.BackupStore(nil)
+// kafkaIdentity determines the names under which this server consumes from Kafka.
+type kafkaIdentity struct {
+	env *environment
+	db  *engine.DB
 }
 
-// generatesKafkaGroup reports whether the store names its own group. An older store keeps the group that has its offsets.
-func (s *storage) generatesKafkaGroup() bool {
-	return len(s.cfg.Kafka.Brokers) > 0 && !s.cfg.IsSet("kafka-group") && hasNewDefaults(s.db)
+// generatesGroup reports whether the store names its own group. An older store keeps the group that has its offsets.
+func (k kafkaIdentity) generatesGroup() bool {
+	return len(k.env.cfg.Kafka.Brokers) > 0 && !k.env.cfg.IsSet("kafka-group") && hasNewDefaults(k.db)
 }
 
-// chooseKafkaGroup returns the recorded group, or a new one if this store has none. A standalone data directory
+// chooseGroup returns the recorded group, or a new one if this store has none. A standalone data directory
 // whose ID has changed is a copy, which must not take partitions from the original.
-func (s *storage) chooseKafkaGroup(recorded string) string {
-	id := s.installationID()
-	if recorded == "" || s.cluster == nil && !strings.HasSuffix(recorded, id) {
-		return s.cfg.Kafka.Group + "-" + id
+func (k kafkaIdentity) chooseGroup(recorded string) string {
+	id := k.env.node.installationID(k.db)
+	if recorded == "" || !topology.InCluster(k.env.node) && !strings.HasSuffix(recorded, id) {
+		return k.env.cfg.Kafka.Group + "-" + id
 	}
 	return recorded
 }
 
-// kafkaGroup returns the consumer group in effect.
-func (s *storage) kafkaGroup() string {
-	if !s.generatesKafkaGroup() {
-		return s.cfg.Kafka.Group
+// group returns the consumer group in effect.
+func (k kafkaIdentity) group() string {
+	if !k.generatesGroup() {
+		return k.env.cfg.Kafka.Group
 	}
-	return s.chooseKafkaGroup(kafkaGroupTable.Get(s.db, kafkaGroupKey).Value)
+	return k.chooseGroup(kafkaGroupTable.Get(k.db, kafkaGroupKey).Value)
 }
 
-// kafkaIdentity implements collect.Options.KafkaIdentity. It records its results before their first use.
-func (s *services) kafkaIdentity(ctx context.Context) (installation, group string, err error) {
-	store := s.store
-	if err := store.awaitDefaults(ctx); err != nil {
+// record implements collect.Options.KafkaIdentity. It records its results before their first use.
+func (k kafkaIdentity) record(ctx context.Context) (installation, group string, err error) {
+	node := k.env.node
+	if err := node.awaitCreation(ctx, k.db); err != nil {
 		return "", "", err
 	}
-	group = store.cfg.Kafka.Group
-	if store.generatesKafkaGroup() {
-		group, err = ensureKafkaRecord(ctx, store.db, s.env.log, kafkaGroupTable, kafkaGroupKey, store.chooseKafkaGroup)
+
+	group = k.env.cfg.Kafka.Group
+	if k.generatesGroup() {
+		group, err = ensureKafkaRecord(ctx, k.db, k.env.log, kafkaGroupTable, kafkaGroupKey, k.chooseGroup)
 		if err != nil {
 			return "", "", err
 		}
 	}
-	if store.cluster == nil {
-		return store.installationID(), group, nil
+
+	if !topology.InCluster(node) {
+		return node.installationID(k.db), group, nil
 	}
-	installation, err = ensureKafkaRecord(ctx, store.db, s.env.log, kafkaInstallationTable, kafkaInstallationKey, func(recorded string) string {
-		return cmp.Or(recorded, store.installationID())
+	installation, err = ensureKafkaRecord(ctx, k.db, k.env.log, kafkaInstallationTable, kafkaInstallationKey, func(recorded string) string {
+		return cmp.Or(recorded, node.installationID(k.db))
 	})
 	return installation, group, err
 }

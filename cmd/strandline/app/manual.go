@@ -4,6 +4,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/manualindex"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/cmd/strandline/manual"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
@@ -11,7 +12,7 @@ import (
 )
 
 // manualFeature serves all pages of the manual to the web UI.
-type manualFeature struct{ featureDefaults }
+type manualFeature struct{ wiring.FeatureDefaults }
 
 type manualPage struct {
 	Name  string `json:"name"`

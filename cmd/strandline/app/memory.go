@@ -99,39 +99,44 @@ func (e *environment) createPool() {
 }
 
 // memoryFeature attaches the storage and the other features to the memory pool, and runs it.
-type memoryFeature struct{ featureDefaults }
+type memoryFeature struct {
+	wiring.FeatureDefaults
+	env       *environment
+	collector *collectorFeature
+}
 
-func (memoryFeature) startTasks(s *services) (stop func()) {
-	m := s.env.memory()
+// StartTasks implements wiring.Feature.
+func (f *memoryFeature) StartTasks(c *wiring.Core) (stop func()) {
+	m := f.env.memory()
 	if !m.limited() {
 		return func() {}
 	}
 
-	s.env.pool.Attach(s.poolConsumers(m))
-	return wiring.Background(s.env.pool.Run, s.env.saveReserve, s.followMemoryLimit)
+	f.env.pool.Attach(f.poolConsumers(c, m))
+	return wiring.Background(f.env.pool.Run, f.env.saveReserve, func(ctx context.Context) { f.followMemoryLimit(ctx, c) })
 }
 
 // poolConsumers returns the components that share the memory pool, with their bounds.
-func (s *services) poolConsumers(m memoryBounds) *mempool.Consumers {
-	db := s.store.db
-	scrapes := s.collector.Memory()
+func (f *memoryFeature) poolConsumers(c *wiring.Core, m memoryBounds) *mempool.Consumers {
+	db := c.DB
+	scrapes := f.collector.service.Memory()
 	return &mempool.Consumers{
 		Series: func() mempool.SeriesUsage {
 			u := db.MemoryUsage()
 			return mempool.SeriesUsage{Count: u.Count, Series: u.Series, Samples: u.Samples, LargestFlush: u.LargestRewrite}
 		},
 		SetSeriesLimit: db.LimitSeriesBytes,
-		Writes:         func() int64 { return s.Ingest.ReservedBytes() + scrapes.WriteBytes() },
-		Jobs:           s.env.jobs,
-		Degraded:       s.store.degraded,
+		Writes:         func() int64 { return c.Ingest.ReservedBytes() + scrapes.WriteBytes() },
+		Jobs:           f.env.jobs,
+		Degraded:       f.env.node.hasUnfitMember,
 		State: []mempool.Consumer{
 			{Name: "scrape_targets", Floor: m.limit / 32, Max: scrapes.MaxTargetBytes(), Used: scrapes.TargetBytes, SetLimit: scrapes.LimitTargetBytes},
-			{Name: "rule_state", Floor: m.limit / 16, Max: m.ruleState, Used: s.Rules.Manager.StateBytes, SetLimit: s.Rules.Manager.LimitStateBytes},
+			{Name: "rule_state", Floor: m.limit / 16, Max: m.ruleState, Used: c.Rules.Manager.StateBytes, SetLimit: c.Rules.Manager.LimitStateBytes},
 		},
 		Caches: []mempool.Consumer{
 			{Name: "index_cache", Max: m.indexCache / 2 * 3, Used: func() int64 { return db.MemoryUsage().Caches }, SetLimit: db.LimitCacheBytes},
-			{Name: "query_cache", Max: m.queryCache, Used: func() int64 { return s.Query.CacheStats().Bytes }, SetLimit: s.Query.LimitCacheBytes},
-			{Name: "dashboard_cache", Max: m.dashboardCache, Used: s.Values.CacheBytes, SetLimit: s.Values.LimitCacheBytes},
+			{Name: "query_cache", Max: m.queryCache, Used: func() int64 { return c.Query.CacheStats().Bytes }, SetLimit: c.Query.LimitCacheBytes},
+			{Name: "dashboard_cache", Max: m.dashboardCache, Used: c.Values.CacheBytes, SetLimit: c.Values.LimitCacheBytes},
 		},
 	}
 }

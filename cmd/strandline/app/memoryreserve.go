@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -81,17 +80,4 @@ func (e *environment) saveReserve(ctx context.Context) {
 		}
 		saved = current
 	}
-}
-
-// degraded reports whether a node of the cluster is unfit to scrape, so that the others take over its work.
-func (s *storage) degraded() bool {
-	if s.cluster == nil {
-		return false
-	}
-	for _, record := range s.cluster.Health() {
-		if record.Penalty(cluster.DutyScrape) > 0 || record.Has("targets") {
-			return true
-		}
-	}
-	return false
 }

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -15,8 +16,8 @@ const memoryLimitInterval = time.Second
 
 // followMemoryLimit applies changes of the memory limit until ctx is canceled. An embedded server follows the
 // Go memory limit, which its host sets.
-func (s *services) followMemoryLimit(ctx context.Context) {
-	env := s.env
+func (f *memoryFeature) followMemoryLimit(ctx context.Context, c *wiring.Core) {
+	env := f.env
 	applied := env.initialLimit
 	for clock.Sleep(ctx, clock.Real{}, clock.UntilMultiple(time.Now(), memoryLimitInterval)) {
 		if env.host.OwnsProcess {
@@ -28,7 +29,7 @@ func (s *services) followMemoryLimit(ctx context.Context) {
 			continue
 		}
 		env.cores.apply(limit)
-		s.resizeMemory(limit)
+		f.resizeMemory(c, limit)
 		env.log.Info("memory limit changed; the maximum sizes of buffers and scrapes change at the next restart",
 			"GOMEMLIMIT", limit, "previous", applied)
 		applied = limit
@@ -36,20 +37,16 @@ func (s *services) followMemoryLimit(ctx context.Context) {
 }
 
 // resizeMemory adjusts the memory pool and the series limits to a memory limit.
-func (s *services) resizeMemory(limit int64) {
-	env := s.env
+func (f *memoryFeature) resizeMemory(c *wiring.Core, limit int64) {
+	env := f.env
 	m := boundMemory(env.cfg, limit)
 	m.head = env.memory().head // The engine keeps it.
-	s.store.db.SetSeriesBytes(m.poolSizes().MaxSeriesBytes())
+	c.DB.SetSeriesBytes(m.poolSizes().MaxSeriesBytes())
 
 	// No cache or state can exceed the size with which it was created.
-	env.pool.Resize(m.poolSizes(), s.poolConsumers(boundMemory(env.cfg, min(limit, env.initialLimit))))
+	env.pool.Resize(m.poolSizes(), f.poolConsumers(c, boundMemory(env.cfg, min(limit, env.initialLimit))))
 
-	switch {
-	case !env.cfg.MaxSeriesAuto:
-	case s.store.cluster != nil:
-		s.store.cluster.SetSeriesCapacity(m.maxSeries)
-	default:
-		s.store.db.SetMaxSeries(m.maxSeries)
+	if env.cfg.MaxSeriesAuto {
+		env.node.setSeriesCapacity(c.DB, m.maxSeries)
 	}
 }

@@ -11,35 +11,25 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 )
 
-// reportConditions adds the problems of the services to this node's health record.
-func (s *services) reportConditions() {
-	if s.store.cluster == nil {
-		return
-	}
-	s.store.cluster.ReportConditions(s.conditions)
-}
-
-// conditions returns the problems of this node's services. Discovery counts only until every provider has synchronized
-// or failed. A failure is a problem of the job, which must neither keep the node unready nor stop a rollout.
-func (s *services) conditions() cluster.Conditions {
-	c := cluster.Conditions{Alertmanager: s.Rules.Sender.Problem(), Discovering: s.collector.Starting()}
+// conditions returns the problems of this node's features, for its health record. Discovery counts only until every provider has
+// synchronized or failed. A failure is a problem of the job, which must neither keep the node unready nor stop a rollout.
+func (f *clusterFeature) conditions(core *wiring.Core) cluster.Conditions {
+	collector := f.collector.service
+	c := cluster.Conditions{Alertmanager: core.Rules.Sender.Problem(), Discovering: collector.Starting()}
 	if c.Discovering {
-		c.Discovery = s.collector.DiscoveryProblem()
+		c.Discovery = collector.DiscoveryProblem()
 	}
-	if n := s.assignment.Work(assign.Targets).Unreachable(); n > 0 {
+	if n := f.node.assignment.Work(assign.Targets).Unreachable(); n > 0 {
 		c.Targets = english.Plural(n, "target", "") + "; its server log has the addresses"
 	}
 	return c
 }
 
-// healthProblems reports each problem of each member, and a shard that full disks have made read-only. node is nil in
-// standalone mode.
+// healthProblems reports each problem of each member, and a shard that full disks have made read-only.
 func healthProblems(node *cluster.Node) (list []condition.Problem) {
-	if node == nil {
-		return nil
-	}
 	records := node.Health()
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		for _, p := range records[name].Problems {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/alerts/relay"
 	"github.com/strandline-db/strandline/server/config"
 )
@@ -35,10 +36,10 @@ func lacksReceiver(c *config.Config) bool {
 }
 
 // notificationProblems reports why the built-in alerts may not reach the operator.
-func (s *services) notificationProblems() []condition.Problem {
-	_, loaded := s.env.reloads.last()
-	hasWebhooks := s.Rules.Catalog.HasWebhooks() || s.Rules.Alerts.HasSubscriptions()
-	return append(receiverProblems(s.env.reloads.current(), hasWebhooks, loaded), relayProblems(s.Rules.Relay, time.Now())...)
+func notificationProblems(env *environment, r *wiring.Rules) []condition.Problem {
+	_, loaded := env.reloads.last()
+	hasWebhooks := r.Catalog.HasWebhooks() || r.Alerts.HasSubscriptions()
+	return append(receiverProblems(env.reloads.current(), hasWebhooks, loaded), relayProblems(r.Relay, time.Now())...)
 }
 
 // receiverProblems reports that the built-in alerts reach nobody. It omits an installation that does not use alerts at all,

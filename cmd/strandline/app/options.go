@@ -31,19 +31,16 @@ func orNegative[T int | int64 | time.Duration](v T) T {
 // coreOptions returns the options that several components share. The budget must exist.
 func coreOptions(env *environment) wiring.Options {
 	c := env.cfg
-	o := wiring.Options{
+	return wiring.Options{
+		Node: env.node, AwaitCreation: env.node.awaitCreation,
 		Dir: c.Data, Version: env.version, Files: env.host.Files,
-		Gatherer: env.host.Gatherer, StoreOwnMetrics: true, ScrapeInterval: c.SelfScrapeInterval,
+		Gatherer: env.host.Gatherer, ScrapeInterval: c.SelfScrapeInterval,
 		Lookback: c.QueryLookbackDelta, QueryTimeout: c.QueryTimeout, QueryMaxSeries: c.QueryMaxSeries,
 		ReplicaLabel: c.ReplicaLabel, BodyBytes: env.memory().bodies, ExternalLabels: env.externalLabels,
 		InfluxBucketLabel: c.InfluxBucketLabel, InfluxValueSuffix: c.InfluxValueSuffix,
 		OutageTolerance: c.AlertOutageTolerance, GracePeriod: c.AlertGracePeriod, RepairWindow: c.RuleRepairWindow,
-		Log: env.log, Registry: env.reg, Clock: env.clock(), Budget: env.budget, Jobs: env.jobs,
+		Log: env.log, Registry: env.reg, Budget: env.budget, Jobs: env.jobs,
 	}
-	if c.ClusterNode != "" {
-		o.AwaitCreation = awaitClusterMap
-	}
-	return o
 }
 
 func engineOptions(env *environment) *engine.Options {

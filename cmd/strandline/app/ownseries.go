@@ -6,33 +6,43 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/ownseries"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // ownSeriesFeature separates the metrics that this installation stores about itself from those of other installations.
 type ownSeriesFeature struct {
-	featureDefaults
+	wiring.FeatureDefaults
+	env *environment
 	ownseries.Set
 }
 
-func (f *ownSeriesFeature) start(s *services) error {
-	f.Start(ownseries.Options{
-		Interval:  s.env.cfg.SelfScrapeInterval,
-		Target:    s.Target(),
-		Store:     s.store.db,
-		Reader:    query.Scoped(s.store.reader()),
-		StoredKey: s.Ingest.KeyAfterDrops,
-		Clock:     s.env.clock(),
-		Logger:    s.env.log,
+// Start implements wiring.Feature.
+func (f *ownSeriesFeature) Start(c *wiring.Core) error {
+	f.Set.Start(ownseries.Options{
+		Interval:  f.env.cfg.SelfScrapeInterval,
+		Target:    c.Target(),
+		Store:     c.DB,
+		Reader:    query.Scoped(c.Stored),
+		StoredKey: c.Ingest.KeyAfterDrops,
+		Clock:     c.Clock,
+		Logger:    f.env.log,
 	})
 	return nil
 }
 
-func (f *ownSeriesFeature) startTasks(s *services) (stop func()) {
-	if s.env.cfg.SelfScrapeInterval == 0 {
+// StartTasks implements wiring.Feature.
+func (f *ownSeriesFeature) StartTasks(c *wiring.Core) (stop func()) {
+	if f.env.cfg.SelfScrapeInterval == 0 {
 		return func() {}
 	}
-	return wiring.Background(f.Watch, func(ctx context.Context) { s.standby.WhileActive(ctx, f.Record) })
+	return wiring.Background(f.Watch, func(ctx context.Context) { topology.WhileActive(ctx, c.Node, f.Record) })
+}
+
+// observing is wiring.SelfScrape.WrapOwn.
+func (f *ownSeriesFeature) observing(next server.Appender) server.Appender {
+	return f.Observing(next)
 }
 
 // restrictBuiltInAlerts makes the built-in alerts in groups read only the series of this installation. The local group

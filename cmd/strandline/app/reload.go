@@ -1,6 +1,7 @@
 package app
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,6 +14,8 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 )
+
+var errIsolatedChanged = errors.New("isolated cannot be changed by a reload; restart the server")
 
 // settings are the loaded settings and the rules and scrape jobs that they refer to.
 type settings struct {
@@ -66,14 +69,14 @@ func (in *instance) reload() error {
 	if err == nil && next.Isolated != env.cfg.Isolated {
 		err = errIsolatedChanged
 	}
-	if err == nil && in.services != nil { // the data directory may have another replica label than the settings
-		err = in.services.store.db.CheckRetentionRules(next.RetentionRules)
+	if err == nil && in.core != nil { // the data directory may have another replica label than the settings
+		err = in.core.DB.CheckRetentionRules(next.RetentionRules)
 	}
-	if err == nil && in.services != nil {
-		err = in.services.prepareTeamChange(next.Config)
+	if err == nil && in.core != nil {
+		err = prepareTeamChange(env, in.core, next.Config)
 	}
 	if err == nil {
-		err = in.front.apply(next.Config, env.cfg)
+		err = in.front.apply(next.Config)
 	}
 	if err != nil {
 		env.reloads.failed()
@@ -83,11 +86,11 @@ func (in *instance) reload() error {
 	}
 	setLevel(&env.level, next.LogLevel)
 	in.setSettings(next)
-	env.reloads.succeeded(env.cfg.InForce(in.settings.Config))
+	env.reloads.succeeded(env.reloads.current())
 	env.logWarnings(next.Config)
 	env.log.Info("config reloaded")
-	if in.services != nil {
-		in.services.store.checkShardsSetting(env.log, next.Shards)
+	if in.core != nil {
+		checkShardsSetting(env.log, in.core.DB, next.Shards)
 	}
 	hasNoEffect := func(name string) bool { return name == "shards" } // even after a restart
 	if names := slices.DeleteFunc(env.cfg.NeedRestart(next.Config), hasNoEffect); len(names) > 0 {
@@ -96,21 +99,16 @@ func (in *instance) reload() error {
 	return nil
 }
 
-// setSettings passes settings that the frontend has accepted to the services.
+// setSettings passes settings that the frontend has accepted to the features. It does not count as a reload.
 func (in *instance) setSettings(next *settings) {
-	in.settings = next
-	if in.services == nil { // finishStartup applies them
+	in.env.settings = next
+	in.env.reloads.setCurrent(in.env.cfg.InForce(next.Config))
+	if in.core == nil { // finishStartup applies them
 		return
 	}
 
-	in.services.apply(next)
+	in.core.Reload()
 	next.logSelfAlerts(in.env.log)
-}
-
-// updateSettings is setSettings for a change that does not count as a reload.
-func (in *instance) updateSettings(next *settings) {
-	in.setSettings(next)
-	in.env.reloads.setCurrent(in.env.cfg.InForce(in.settings.Config))
 }
 
 // reloadStatus has the settings in effect and the result of the last reload. It is safe for concurrent use.

@@ -1,63 +1,66 @@
 package app
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"time"
 
-	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/collect"
 	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // remoteWriteFeature forwards samples to the receivers in the remote_write section of config.file, and to the standby.
 type remoteWriteFeature struct {
-	featureDefaults
+	wiring.FeatureDefaults
+	env       *environment
+	standby   *standbyFeature
+	loops     *forward.LoopGuard
 	forwarder *forward.Forwarder
 }
 
-func (f *remoteWriteFeature) start(s *services) error {
-	env := s.env
-	store := s.store
-	o := forward.Options{Shards: store.db.Tails(), Store: store.db, Node: env.cfg.ClusterNode, Guard: &s.front.loops, ReplicaLabel: env.cfg.ReplicaLabel,
-		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().remoteWrite, Budget: env.budget, Logger: env.log, Registerer: env.reg}
-	o.Dial = env.dial
-	o.Role = s.standby.Forwarding
-	o.PeerDelivered = s.standby.PeerDelivered
-	o.QueuedDeletions = s.standby.QueuedDeletions
-	o.Sync = s.standby.Sync
+// Start implements wiring.Feature.
+func (f *remoteWriteFeature) Start(c *wiring.Core) error {
+	env := f.env
 	// The rules start later, but before the first reload adds a destination.
-	recorded := &recordedNames{groups: func() []rules.GroupSpec { return s.Rules.Catalog.Groups() }}
-	o.Recorded = recorded.get
-	if store.cluster != nil {
-		o.Now = store.cluster.Now
-		o.SyncShards = func(ctx context.Context) error {
-			_, _, err := store.cluster.Sync(ctx, cluster.Wanted{Level: cluster.Linearizable, Held: true})
-			return err
-		}
+	recorded := &recordedNames{groups: func() []rules.GroupSpec { return c.Rules.Catalog.Groups() }}
+
+	o := forward.Options{
+		Shards: c.DB.Tails(), Store: c.DB, Node: c.Node, Guard: f.loops, ReplicaLabel: env.cfg.ReplicaLabel, Recorded: recorded.get,
+		Role: f.standby.Forwarding, RefreshRole: f.standby.RefreshRole,
+		PeerDelivered: f.standby.PeerDelivered, QueuedDeletions: f.standby.QueuedDeletions,
+		UserAgent: "Strandline/" + env.version, Dial: env.dial, MemoryBytes: env.memory().remoteWrite, Budget: env.budget,
+		Logger: env.log, Registerer: env.reg,
 	}
 	if env.cfg.SelfScrapeInterval > 0 {
-		o.OwnTarget = s.Target()
+		o.OwnTarget = c.Target()
 	}
 	f.forwarder = forward.New(o)
 	return nil
 }
 
-func (f *remoteWriteFeature) startTasks(*services) (stop func()) {
+// StartTasks implements wiring.Feature.
+func (f *remoteWriteFeature) StartTasks(*wiring.Core) (stop func()) {
 	return wiring.Background(f.forwarder.RemoveUnused)
 }
 
-func (f *remoteWriteFeature) reload(s *services, c *settings) {
-	endpoints := s.standby.Endpoints()
-	for _, entry := range c.collection.RemoteWrite {
+// Reload implements wiring.Feature.
+func (f *remoteWriteFeature) Reload(*wiring.Core) {
+	loaded := f.env.settings
+	endpoints := f.standby.Endpoints()
+	for _, entry := range loaded.collection.RemoteWrite {
 		endpoints = append(endpoints, forward.Endpoint{Name: entry.Name, Contents: entry.Contents, Config: entry.Config})
 	}
-	f.forwarder.Apply(endpoints, c.ExternalLabels)
+	f.forwarder.Apply(endpoints, loaded.ExternalLabels)
+}
+
+// checkBackfill is wiring.Options.CheckBackfill.
+func (f *remoteWriteFeature) checkBackfill(b *model.Batch) error {
+	return f.forwarder.ImportLimit().CheckBackfill(b)
 }
 
 // recordedNames caches the metric names of the recording rules and SLOs for a second, because listing the groups reads
@@ -107,7 +110,7 @@ func checkDestinationNames(c *collect.Config) error {
 // Routes implements server.Feature.
 func (f *remoteWriteFeature) Routes() []api.Route { return f.forwarder.Routes() }
 
-// Problems implements wiring.Service.
+// Problems implements wiring.Feature.
 func (f *remoteWriteFeature) Problems() []condition.Problem { return f.forwarder.Problems() }
 
 // Stop follows the last write, so a standalone server has sent everything unless a receiver is down.

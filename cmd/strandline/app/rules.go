@@ -2,29 +2,19 @@ package app
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
-	promstorage "github.com/prometheus/prometheus/storage"
 
-	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/server/alerts"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
-	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
-	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // The values of rules.GroupSpec.File for the groups that are not from rule-files.
@@ -56,164 +46,96 @@ func loadRules(c *config.Config) ([]rules.GroupSpec, error) {
 	return append(groups, more...), err
 }
 
-// ruleFeature applies the settings, the role of this server and the state of the cluster to the rules and SLOs.
+// standbyWarning accompanies the rules and alerts that a standby lists.
+const standbyWarning = "this server is a standby, so it evaluates only the built-in alerts about itself; query its primary for the state of other rules"
+
+// ruleFeature applies the settings to the rules and SLOs.
 type ruleFeature struct {
-	featureDefaults
-	calls         []httpjson.CallHandler
-	subscriptions *activeAssignment          // set by extendAlerts
-	problems      func() []condition.Problem // set by start
+	wiring.Rules
+	env           *environment
+	collector     *collectorFeature
+	embeddedFiles *embeddedFilesFeature
 }
 
-// extendRules is wiring.Extensions.Rules.
-func (s *services) extendRules(o *rules.Options) (err error) {
-	c := s.env.cfg
-	o.Query = ruleQuery(o.Query)
-	o.Queryable = ruleQueryable{o.Queryable}
-	o.StateBytes = s.env.memory().ruleState
-	o.TeamDiffers = s.env.teamDiffers
-	o.ExternalURL = publicURL(c, s.Addr)
-	o.ResendDelay = c.AlertResendDelay
-	o.Starting = s.collector.Starting
-	o.SkippedTargets = s.collector.SkippedTargets
+// Start implements wiring.Feature.
+func (f *ruleFeature) Start(core *wiring.Core) (err error) {
+	env := f.env
+	c := env.cfg
+	f.Settings = wiring.RuleSettings{
+		StateBytes:       env.memory().ruleState,
+		QueueBytes:       env.memory().ruleState,
+		ExternalURL:      publicURL(c, core.Addr),
+		ResendDelay:      c.AlertResendDelay,
+		TenantLabel:      c.TenantLabel,
+		MaxSubscriptions: c.AlertMaxSubscriptions,
+		WebhookPolicy:    webhook.Policy{Allow: c.WebhookAllow},
+		Prioritize:       rpc.WithRule,
+		TeamDiffers:      func(team string) bool { return env.node.accessDiffers(auth.TeamSetting(team), false) },
+		Starting:         f.collector.service.Starting,
+		SkippedTargets:   f.collector.service.SkippedTargets,
+	}
+	if env.dial != nil {
+		f.Settings.WebhookDialer = env.dial
+	}
+
 	if c.Isolated {
-		o.Leadership = neverLeads{}
-		return nil
+		f.Settings.Isolated = true
+		f.Settings.NotEvaluated = config.IsolatedWarning
+		return f.Rules.Start(core)
 	}
 
-	o.Leadership = activeRole{s.standby.Service, s.standby.Watch()}
-	if o.StandbyRules, err = standbyRules(c, s.standby.Service); err != nil {
+	f.Settings.NotEvaluated = standbyWarning
+	if f.Settings.StandbyRules, err = standbyRules(c, core.Node); err != nil {
 		return err
 	}
-	node := s.store.cluster
-	if node == nil {
-		return nil
-	}
-
-	work := s.assignment.Work(assign.RuleGroups)
-	o.Cluster = work
-	o.Outages.Cluster = work
-	o.Leased = func() bool { return work.Epoch() != 0 }
-	o.Exclusive = func(unit uint64) bool {
-		_, exclusive := work.Fence(unit)
-		return exclusive
-	}
-	o.Sync = func(ctx context.Context, w model.Applied) error {
-		ctx, cancel := context.WithTimeout(ctx, c.QueryTimeout)
-		defer cancel()
-		_, _, err := node.Sync(ctx, cluster.Wanted{Level: cluster.Leader, Applied: w})
-		return err
-	}
-	o.Partial, err = partialRules(s, node, o.Appender)
-	return err
-}
-
-// extendCatalog is wiring.Extensions.Catalog.
-func (s *services) extendCatalog(o *rules.CatalogOptions) {
-	o.TenantLabel = s.env.cfg.TenantLabel
-	o.WebhookPolicy = webhook.Policy{Allow: s.env.cfg.WebhookAllow}
-	node := s.store.cluster
-	if node == nil {
-		return
-	}
-
-	o.Sync = assignCluster{node}.SyncMetadata
-	o.CheckDocumentWebhooks = func(context.Context) error {
-		if _, hasOlderNode := node.PushGroupSupport(); hasOlderNode { // Both features are from version 0.9.0.
-			return errors.New("an SLO cannot have a webhook until all nodes run version 0.9.0 or later; finish the upgrade first")
+	if topology.InCluster(core.Node) {
+		if f.Settings.Partial, err = f.partialRules(core); err != nil {
+			return err
 		}
-		return nil
+	}
+	return f.Rules.Start(core)
+}
+
+// StartTasks implements wiring.Feature.
+func (f *ruleFeature) StartTasks(c *wiring.Core) (stop func()) {
+	stopRules := f.Rules.StartTasks(c)
+	stopOwners := wiring.Background(func(ctx context.Context) { updateOwnersPeriodically(ctx, f.env, c) })
+	return func() {
+		stopOwners()
+		stopRules()
 	}
 }
 
-// extendAlerts is wiring.Extensions.Alerts.
-func (s *services) extendAlerts(o *alerts.Options) {
-	o.Query = ruleQuery(o.Query)
-	o.TeamDiffers = s.env.teamDiffers
-	o.MaxSubscriptions = s.env.cfg.AlertMaxSubscriptions
-	if s.env.dial != nil {
-		o.Webhook.Dialer = s.env.dial
+// Reload implements wiring.Feature.
+func (f *ruleFeature) Reload(c *wiring.Core) {
+	loaded := f.env.settings
+	c.Query.SetSubqueryStep(loaded.RuleInterval)
+	if !topology.InCluster(c.Node) { // A new owner restarts a group, which would interrupt the restoration of its alerts.
+		updateOwners(context.Background(), f.env, c)
 	}
 
-	s.rules.subscriptions = newActiveAssignment(s.standby.Service, s.assignment)
-	o.Assignment = s.rules.subscriptions
-	if s.env.cfg.Isolated {
-		o.Assignment = neverLeads{}
-	}
+	f.Relay.SetTarget(loaded.AlertWebhook)
+	f.Catalog.SetDefaults(ruleDefaults(loaded.Config))
+	c.SLO.Set(slices.Concat(loaded.Objectives, f.embeddedFiles.objectives))
 }
 
-func (e *environment) teamDiffers(team string) bool {
-	return e.accessDiffers(auth.TeamSetting(team), false)
+// Problems implements wiring.Feature.
+func (f *ruleFeature) Problems() []condition.Problem {
+	return append(f.Rules.Problems(), notificationProblems(f.env, &f.Rules)...)
 }
 
-func (r *ruleFeature) start(s *services) error {
-	r.problems = s.notificationProblems
-	r.calls = []httpjson.CallHandler{handleCutoff(s.store)}
-	s.Rules.API.NotEvaluated = standbyWarning
-	if s.env.cfg.Isolated {
-		s.Rules.API.NotEvaluated = config.IsolatedWarning
+// standbyRules returns the function for rules.Options.StandbyRules.
+func standbyRules(c *config.Config, role topology.Role) (func() []rules.Spec, error) {
+	parser, defaults := ruleDefaults(c)
+	groups, err := rules.Parse(selfAlertsFile, condition.StandbyRules(), parser, defaults)
+	if err != nil {
+		return nil, err
 	}
-	if s.store.cluster != nil {
-		s.Rules.API.Leader = s.store.cluster
-	}
-	return nil
-}
 
-// Calls implements wiring.Service.
-func (r *ruleFeature) Calls() []httpjson.CallHandler { return r.calls }
-
-// Problems implements wiring.Service.
-func (r *ruleFeature) Problems() []condition.Problem { return r.problems() }
-
-func (r *ruleFeature) startTasks(s *services) (stop func()) {
-	return wiring.Background(r.subscriptions.run, s.updateOwnersPeriodically)
-}
-
-func (r *ruleFeature) reload(s *services, c *settings) {
-	s.Query.SetSubqueryStep(c.RuleInterval)
-	if s.store.cluster == nil { // A new owner restarts a group, which would interrupt the restoration of its alerts.
-		s.updateOwners(context.Background())
-	}
-	s.Rules.Relay.SetTarget(c.AlertWebhook)
-	s.Rules.Catalog.SetDefaults(ruleDefaults(c.Config))
-	s.SLO.Set(slices.Concat(c.Objectives, s.embeddedFiles.objectives))
-}
-
-// checkCluster is wiring.Extensions.CheckCluster.
-func (s *services) checkCluster(ctx context.Context, o *rules.Options) error {
-	if o.Cluster == nil {
-		return nil
-	}
-	if !o.Leased() { // scrapes need the same lease
-		return model.ErrUnavailable
-	}
-	if err := s.store.cluster.CheckDiskQuorums(); err != nil {
-		return err
-	}
-	return o.Sync(ctx, nil)
-}
-
-// ruleQuery lets the operator's rules use the reserve for rules on other nodes.
-func ruleQuery(run rules.QueryFunc) rules.QueryFunc {
-	return func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
-		if read := budget.Of(ctx); read == nil || read.HasPriority() {
-			ctx = rpc.WithRule(ctx)
+	return func() []rules.Spec {
+		if role.CheckWrite() == nil {
+			return nil
 		}
-		return run(ctx, expr, t)
-	}
-}
-
-// ruleQueryable uses the reserve for rules on other nodes to restore the state of alerts.
-type ruleQueryable struct{ promstorage.Queryable }
-
-// Querier implements storage.Queryable.
-func (q ruleQueryable) Querier(minT, maxT int64) (promstorage.Querier, error) {
-	querier, err := q.Queryable.Querier(minT, maxT)
-	return ruleQuerier{querier}, err
-}
-
-type ruleQuerier struct{ promstorage.Querier }
-
-// Select implements storage.Querier.
-func (q ruleQuerier) Select(ctx context.Context, sorted bool, hints *promstorage.SelectHints, ms ...*labels.Matcher) promstorage.SeriesSet {
-	return q.Querier.Select(rpc.WithRule(ctx), sorted, hints, ms...)
+		return groups[0].Rules
+	}, nil
 }

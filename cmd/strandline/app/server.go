@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/live"
@@ -12,11 +13,11 @@ import (
 
 // Server is a running server. Its methods are safe for concurrent use.
 type Server struct {
-	stop     context.CancelCauseFunc
-	started  chan struct{} // closed when services is set
-	services *services
-	done     chan struct{} // closed when err is set
-	err      error
+	stop    context.CancelCauseFunc
+	started chan struct{} // closed when core is set
+	core    *wiring.Core
+	done    chan struct{} // closed when err is set
+	err     error
 }
 
 // Start starts a server inside another program, and returns when its storage is open. A standalone server is then
@@ -51,8 +52,8 @@ func launch(ctx context.Context, c Config) *Server {
 	go func() {
 		defer close(s.done)
 		defer stop(nil)
-		s.err = run(ctx, c, func(started *services) {
-			s.services = started
+		s.err = run(ctx, c, func(started *wiring.Core) {
+			s.core = started
 			close(s.started)
 		})
 	}()
@@ -61,13 +62,13 @@ func launch(ctx context.Context, c Config) *Server {
 
 // DB returns the database, which the server closes. Queries, rules and live queries see its writes. These writes bypass
 // relabeling, quotas and the write protection of a standby. In a cluster, its reads cover only the local shards.
-func (s *Server) DB() *engine.DB { return s.services.store.db }
+func (s *Server) DB() *engine.DB { return s.core.DB }
 
 // Query returns the PromQL engine of the HTTP API. It reads all shards, with HA deduplication.
-func (s *Server) Query() *query.Engine { return s.services.Query.Unrestricted() }
+func (s *Server) Query() *query.Engine { return s.core.Query.Unrestricted() }
 
 // Live returns the hub of live queries, which the server closes.
-func (s *Server) Live() *live.Hub { return s.services.Live.Hub.Unrestricted() }
+func (s *Server) Live() *live.Hub { return s.core.Live.Hub.Unrestricted() }
 
 // Handler returns the HTTP API and the web UI for the paths below prefix, such as "/metrics/ui". It removes the prefix
 // itself; use "" if the router has already done so. After the server has stopped, it responds with 503.
@@ -76,7 +77,7 @@ func (s *Server) Live() *live.Hub { return s.services.Live.Hub.Unrestricted() }
 // authentication. WebSockets and server-sent events require that middleware which wraps the http.ResponseWriter has an
 // Unwrap method; see [http.ResponseController].
 func (s *Server) Handler(prefix string) http.Handler {
-	return s.services.Handler(prefix)
+	return s.core.Handler(prefix)
 }
 
 // Wait blocks until Close is called, an administrator requests POST /-/quit or removes the node from its cluster, or

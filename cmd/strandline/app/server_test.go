@@ -251,7 +251,7 @@ func TestOnlyEmbeddedServerCanBeShortLived(t *testing.T) {
 	for _, embedded := range []bool{false, true} {
 		host := Config{Log: io.Discard, embedded: embedded}
 		host.ensureDefaults()
-		require.Equal(t, !embedded, engineOptions(newEnvironment(cfg, host)).LongRunning)
+		require.Equal(t, !embedded, engineOptions(newEnvironment(&settings{Config: cfg}, host)).LongRunning)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestProgramCanChangeMinFreeBytes(t *testing.T) {
 	minFreeBytes := func() int64 {
 		host := Config{Log: io.Discard}
 		host.ensureDefaults()
-		return engineOptions(newEnvironment(cfg, host)).MinFreeBytes
+		return engineOptions(newEnvironment(&settings{Config: cfg}, host)).MinFreeBytes
 	}
 	require.Zero(t, minFreeBytes(), "the engine chooses the default")
 

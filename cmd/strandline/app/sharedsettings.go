@@ -7,16 +7,42 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 )
 
 // sharedSettings returns the values in effect of the settings that must be equal on all nodes. Those that
-// require a restart keep their initial values.
-func sharedSettings(loaded *settings, initial *config.Config) map[string]cluster.Setting {
-	return digestSettings(initial.InForce(loaded.Config).Shared(ruleFileContents(loaded.groups), loaded.collection.Jobs))
+// require a restart keep their initial values. a is nil without authentication.
+func sharedSettings(loaded *settings, initial *config.Config, a *auth.Authenticator) map[string]cluster.Setting {
+	values := initial.InForce(loaded.Config).Shared(ruleFileContents(loaded.groups), loaded.collection.Jobs)
+	shared := digestSettings(values)
+	addAccessSettings(shared, a)
+	return shared
+}
+
+func (n *clusterNode) shareSettings(loaded *settings, initial *config.Config, a *auth.Authenticator) {
+	shared := sharedSettings(loaded, initial, a)
+	n.SetSettings(shared)
+	n.assignment.SetSettings(workSettingsDigest(shared))
+}
+
+// workSettingsDigest returns a digest of the shared settings that affect the result of every scrape or rule.
+// A node that differs from the others in one of them gets only the work that does not fit on them.
+func workSettingsDigest(shared map[string]cluster.Setting) (sum uint64) {
+	for _, name := range workSettings() {
+		sum += xxhash.Sum64String(name + "=" + shared[name].Digest)
+	}
+	return sum
+}
+
+func workSettings() []string {
+	return strings.Fields(`write-relabel-configs max-future query-lookback-delta promql-features replica-label rule-interval external-labels
+		config.file alertmanagers alertmanager-user alert-resend-delay alert-outage-tolerance alert-grace-period`)
 }
 
 // digestSettings replaces the contents of the values, which can have secrets, with their digests.
@@ -61,14 +87,20 @@ func ruleFileContents(groups []rules.GroupSpec) map[string]string {
 }
 
 // settingProblems reports each setting that differs between nodes.
-func settingProblems(store *storage) (list []condition.Problem) {
-	if store.cluster == nil {
-		return nil
-	}
-	for _, d := range store.cluster.SettingDifferences() {
+func settingProblems(node *cluster.Node) (list []condition.Problem) {
+	for _, d := range node.SettingDifferences() {
 		list = append(list, condition.SettingsDiffer.Problem(differenceText(d), d.Since))
 	}
 	return list
+}
+
+func (n *clusterNode) scrapeWarnings() (warnings []string) {
+	for _, d := range n.SettingDifferences() {
+		if d.Setting == "scrape" || d.Setting == "scrape-config" {
+			warnings = append(warnings, differenceText(d))
+		}
+	}
+	return warnings
 }
 
 func differenceText(d cluster.SettingDifference) string {

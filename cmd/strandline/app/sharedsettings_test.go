@@ -28,7 +28,29 @@ func loadWithFiles(t *testing.T, yaml string, files ...string) *settings {
 func sharedWithFiles(t *testing.T, yaml string, files ...string) map[string]cluster.Setting {
 	t.Helper()
 	s := loadWithFiles(t, yaml, files...)
-	return sharedSettings(s, s.Config)
+	return sharedSettings(s, s.Config, nil)
+}
+
+// A node that is ready first compares its scopes with those of nodes whose features have not started yet.
+func TestScopesArePublishedWhenTheNodeJoins(t *testing.T) {
+	scopeAtJoin := func(scope string) string {
+		loaded := loadWithFiles(t, "data: DIR\ncluster-node: n1\ncluster-peers: n1=127.0.0.1:1\ntokens:\n"+token("grafana", "read", scope))
+		host := Config{Log: t.Output()}
+		host.ensureDefaults()
+		env := newEnvironment(loaded, host)
+		env.createPool()
+		front := newCore(env, coreOptions(env))
+		require.NoError(t, front.newServer(nil))
+
+		o, err := runningClusterOptions(env, front.Core, loaded)
+		require.NoError(t, err)
+		return o.Settings["teams"].Items[`user or token "grafana"`]
+	}
+
+	const shop = `scope: ['{namespace="shop"}']`
+	require.NotEmpty(t, scopeAtJoin(shop))
+	require.Equal(t, scopeAtJoin(shop), scopeAtJoin(shop))
+	require.NotEqual(t, scopeAtJoin(shop), scopeAtJoin(""))
 }
 
 func TestRuleFilesAreComparedByContents(t *testing.T) {
@@ -66,7 +88,7 @@ func TestScrapeConfigIsComparedByContents(t *testing.T) {
 
 func TestSharedSettingsAreThoseInEffect(t *testing.T) {
 	initial := loadWithFiles(t, "rule-interval: 1m\nmax-future: 1h")
-	got := sharedSettings(loadWithFiles(t, "rule-interval: 2m\nmax-future: 2h"), initial.Config)
+	got := sharedSettings(loadWithFiles(t, "rule-interval: 2m\nmax-future: 2h"), initial.Config, nil)
 	require.Equal(t, "2m", got["rule-interval"].Summary)
 	require.Equal(t, "1h", got["max-future"].Summary, "it requires a restart")
 }

@@ -2,37 +2,27 @@ package app
 
 import (
 	"context"
-	"maps"
 	"reflect"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/server/alerts"
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/config"
-	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// standbyWarning accompanies the rules and alerts that a standby lists.
-const standbyWarning = "this server is a standby, so it evaluates only the built-in alerts about itself; query its primary for the state of other rules"
-
-// standbyFeature maintains the role of this server, and serves its routes. Its service starts before the collector and
-// all features, because they depend on the role.
+// standbyFeature maintains the role of this server, and serves its routes.
 type standbyFeature struct {
-	featureDefaults
+	wiring.FeatureDefaults
 	*standby.Service
+	env       *environment
+	collector *collectorFeature
 
 	compared struct { // the inputs of the last call of SetSettings
 		sync.Mutex
@@ -41,197 +31,78 @@ type standbyFeature struct {
 	}
 }
 
-func (f *standbyFeature) startTasks(s *services) (stop func()) {
-	return wiring.Background(f.Run, func(ctx context.Context) { f.followRetention(ctx, s) })
+// Start implements wiring.Feature. The collector and the rules start later, but before the Service runs.
+func (f *standbyFeature) Start(c *wiring.Core) (err error) {
+	env := f.env
+	f.Service, err = standby.New(context.Background(), standby.Options{
+		Settings:   env.cfg.Standby,
+		Node:       c.Node,
+		DB:         c.DB,
+		Reader:     c.Stored,
+		Budget:     env.budget,
+		Ingest:     c.Ingest,
+		Dial:       env.dial,
+		Observing:  func(next ingest.Appender) ingest.Appender { return c.Arrivals.Observing(next) },
+		Targets:    func(ctx context.Context) ([]labels.Labels, error) { return f.scrapedTargets(ctx, c) },
+		RuleGroups: func() []rules.GroupSpec { return c.Rules.Catalog.Groups() },
+		Promoted:   func(missingSince time.Time) { c.Outages.Record(missingSince, c.Node.Now()) },
+		Logger:     env.log,
+		Registerer: env.reg,
+	})
+	if err != nil {
+		return err
+	}
+
+	env.role.service.Store(f.Service)
+	return nil
 }
 
-func (f *standbyFeature) reload(s *services, c *settings) {
-	if !s.front.gate.hasPeer {
+// StartTasks implements wiring.Feature.
+func (f *standbyFeature) StartTasks(c *wiring.Core) (stop func()) {
+	return wiring.Background(f.Run, func(ctx context.Context) { f.followRetention(ctx, c.DB) })
+}
+
+// Reload implements wiring.Feature.
+func (f *standbyFeature) Reload(c *wiring.Core) {
+	if !f.env.role.hasPeer {
 		return
 	}
+
 	f.compared.Lock()
 	defer f.compared.Unlock()
-	f.compared.loaded = c
-	f.setSettingsLocked(s)
+	f.compared.loaded = f.env.settings
+	f.setSettingsLocked(c.DB)
 }
 
 // followRetention updates the compared settings when the recorded retention policy changes. A new cluster records it only after
 // its nodes have started.
-func (f *standbyFeature) followRetention(ctx context.Context, s *services) {
-	for s.front.gate.hasPeer && clock.Sleep(ctx, clock.Real{}, time.Second) {
+func (f *standbyFeature) followRetention(ctx context.Context, db *engine.DB) {
+	for f.env.role.hasPeer && clock.Sleep(ctx, clock.Real{}, time.Second) {
 		f.compared.Lock()
-		if f.compared.loaded != nil && !reflect.DeepEqual(f.compared.retention, s.store.db.Retention()) {
-			f.setSettingsLocked(s)
+		if f.compared.loaded != nil && !reflect.DeepEqual(f.compared.retention, db.Retention()) {
+			f.setSettingsLocked(db)
 		}
 		f.compared.Unlock()
 	}
 }
 
-func (f *standbyFeature) setSettingsLocked(s *services) {
-	f.compared.retention = s.store.db.Retention()
-	f.SetSettings(pairSettings(f.compared.loaded, s.env.cfg, f.compared.retention))
-}
-
-// callActive returns the result of standby.Service.Active on a node.
-var callActive = httpjson.Call[httpjson.NoQuery, bool]{Path: "/standby/active", Timeout: time.Second}
-
-// Calls implements wiring.Service.
-func (f *standbyFeature) Calls() []httpjson.CallHandler {
-	return []httpjson.CallHandler{callActive.Handle(func(context.Context, httpjson.NoQuery) (bool, error) { return f.Active(), nil })}
-}
-
-// othersActive is standby.Options.OthersActive.
-func (s *storage) othersActive(ctx context.Context) bool {
-	if s.cluster == nil {
-		return false
-	}
-	active, _ := callActive.OnOthers(ctx, s.cluster, httpjson.NoQuery{}) // A node that fails counts as inactive.
-	return slices.Contains(slices.Collect(maps.Values(active)), true)
-}
-
-func (s *services) startStandby() (err error) {
-	env := s.env
-	o := standby.Options{
-		Settings:     env.cfg.Standby,
-		DB:           s.store.db,
-		Reader:       s.store.reader(),
-		Budget:       env.budget,
-		Ingest:       s.Ingest,
-		Dial:         env.dial,
-		Leads:        func() bool { return true },
-		OthersActive: s.store.othersActive,
-		Sync:         func(context.Context) error { return nil },
-		Observing:    func(next ingest.Appender) ingest.Appender { return s.Arrivals.Observing(next) },
-		Targets:      s.scrapedTargets,
-		RuleGroups:   func() []rules.GroupSpec { return s.Rules.Catalog.Groups() },
-		Promoted:     func(missingSince time.Time) { s.Outages.Record(missingSince, env.clock().Now()) },
-		Now:          env.clock().Now,
-		Logger:       env.log,
-		Registerer:   env.reg,
-	}
-	if node := s.store.cluster; node != nil {
-		o.Leads = node.LeadsMetadata
-		o.Sync = assignCluster{node}.SyncMetadata
-	}
-	if s.standby.Service, err = standby.New(context.Background(), o); err != nil {
-		return err
-	}
-	s.front.gate.role.Store(s.standby.Service)
-	return nil
+func (f *standbyFeature) setSettingsLocked(db *engine.DB) {
+	f.compared.retention = db.Retention()
+	f.SetSettings(pairSettings(f.compared.loaded, f.env.cfg, f.compared.retention))
 }
 
 // scrapedTargets is standby.Options.Targets.
-func (s *services) scrapedTargets(ctx context.Context) (list []labels.Labels, _ error) {
-	targets, err := s.collector.Scraper().Targets(ctx, api.TargetQuery{Active: true})
+func (f *standbyFeature) scrapedTargets(ctx context.Context, c *wiring.Core) (list []labels.Labels, _ error) {
+	targets, err := f.collector.service.Scraper().Targets(ctx, api.TargetQuery{Active: true})
 	if err != nil {
 		return nil, err
 	}
+
 	for _, target := range targets.Active {
 		list = append(list, target.Labels)
 	}
-	if s.env.cfg.SelfScrapeInterval > 0 { // Both sides can listen on the same address.
-		list = append(list, s.Target())
+	if f.env.cfg.SelfScrapeInterval > 0 { // Both sides can listen on the same address.
+		list = append(list, c.Target())
 	}
 	return list, nil
-}
-
-// writeGate rejects the writes of clients on a standby. It is safe for concurrent use.
-type writeGate struct {
-	hasPeer bool
-	role    atomic.Pointer[standby.Service] // nil until the storage is open
-}
-
-// CheckWrite implements ingest.Gate.
-func (g *writeGate) CheckWrite() error {
-	if role := g.role.Load(); role != nil {
-		return role.CheckWrite()
-	}
-	if g.hasPeer {
-		return standby.ErrStarting
-	}
-	return nil
-}
-
-// checkPrimary is server.Options.Primary. A primary that has just started may be about to learn of a promotion.
-func (g *writeGate) checkPrimary() error {
-	if role := g.role.Load(); role != nil && role.Waiting() {
-		return standby.ErrStarting
-	}
-	return g.CheckWrite()
-}
-
-// activeRole is the rules.Leadership of a server that evaluates rules unless it is a standby.
-type activeRole struct {
-	role    *standby.Service
-	changed <-chan struct{}
-}
-
-// Leads implements rules.Leadership.
-func (a activeRole) Leads() bool { return a.role.Active() }
-
-// Changed implements rules.Leadership.
-func (a activeRole) Changed() <-chan struct{} { return a.changed }
-
-// standbyRules returns the function for rules.Options.StandbyRules.
-func standbyRules(c *config.Config, role *standby.Service) (func() []rules.Spec, error) {
-	parser, defaults := ruleDefaults(c)
-	groups, err := rules.Parse(selfAlertsFile, condition.StandbyRules(), parser, defaults)
-	if err != nil {
-		return nil, err
-	}
-	return func() []rules.Spec {
-		if role.CheckWrite() == nil {
-			return nil
-		}
-		return groups[0].Rules
-	}, nil
-}
-
-// activeAssignment withholds the alert subscriptions from a standby.
-type activeAssignment struct {
-	role    *standby.Service
-	cluster alerts.Assignment // nil in standalone mode
-	changed chan struct{}
-}
-
-func newActiveAssignment(role *standby.Service, member *assign.Member) *activeAssignment {
-	a := &activeAssignment{role: role, changed: make(chan struct{})}
-	if member != nil {
-		a.cluster = member.Subscriptions()
-	}
-	return a
-}
-
-// Grant implements alerts.Assignment.
-func (a *activeAssignment) Grant() uint64 {
-	switch {
-	case !a.role.Active():
-		return 0
-	case a.cluster == nil:
-		return 1
-	}
-	return a.cluster.Grant()
-}
-
-// Changed implements alerts.Assignment.
-func (a *activeAssignment) Changed() <-chan struct{} { return a.changed }
-
-// run announces the changes of the role and of the cluster's grant until ctx ends.
-func (a *activeAssignment) run(ctx context.Context) {
-	role := a.role.Watch()
-	var granted <-chan struct{}
-	if a.cluster != nil {
-		granted = a.cluster.Changed()
-	}
-	for ctx.Err() == nil {
-		select {
-		case a.changed <- struct{}{}:
-		case <-ctx.Done():
-		}
-		select {
-		case <-role:
-		case <-granted:
-		case <-ctx.Done():
-		}
-	}
 }

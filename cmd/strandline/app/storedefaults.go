@@ -1,10 +1,8 @@
 package app
 
 import (
-	"context"
 	"log/slog"
 
-	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
@@ -16,32 +14,6 @@ const newDefaultsLevel = 10
 // hasNewDefaults reports whether a store was created by version 0.6.0 or later. A cluster node must have its map.
 func hasNewDefaults(store model.RecordStore) bool {
 	return engine.CreationLevel(store) >= newDefaultsLevel
-}
-
-func hasClusterMap(store model.RecordStore) bool {
-	return len(store.Records(placement.ShardKey(0))) > 0
-}
-
-// awaitClusterMap waits until a node has the first map of its cluster, or a later one.
-func awaitClusterMap(ctx context.Context, store model.WatchableRecordStore) error {
-	changed, stop := store.WatchRecords(placement.ShardKey(0))
-	defer stop()
-	for !hasClusterMap(store) {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
-}
-
-// awaitDefaults waits until the result of hasNewDefaults is valid.
-func (s *storage) awaitDefaults(ctx context.Context) error {
-	if s.cluster == nil {
-		return nil
-	}
-	return awaitClusterMap(ctx, s.db)
 }
 
 // warnAboutOldDefaults logs the old defaults that apply to a store that was created at a limited feature level.

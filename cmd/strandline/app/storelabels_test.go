@@ -142,8 +142,8 @@ func TestOlderStoreAdoptsOperatorReplica(t *testing.T) {
 
 func TestOTLPSectionKeepsResourceIdentity(t *testing.T) {
 	dir := storeWithOldLabels(t, "other 1")
-	started := make(chan *services, 1)
-	stop := wiring.Background(func(ctx context.Context) { _ = run(ctx, testConfig(t, dir), func(s *services) { started <- s }) })
+	started := make(chan *wiring.Core, 1)
+	stop := wiring.Background(func(ctx context.Context) { _ = run(ctx, testConfig(t, dir), func(s *wiring.Core) { started <- s }) })
 	labels := (<-started).Labels
 	require.Eventually(t, func() bool {
 		defaults, err := labels.Defaults(t.Context())

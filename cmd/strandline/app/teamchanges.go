@@ -1,11 +1,14 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
@@ -22,17 +25,17 @@ const (
 )
 
 // prepareTeamChange must precede each reload. It returns an error if the next settings would orphan stored work.
-func (s *services) prepareTeamChange(next *config.Config) error {
-	a, err := newAuthenticator(next, s.env.cfg, nil, nil)
+func prepareTeamChange(env *environment, c *wiring.Core, next *config.Config) error {
+	a, err := newAuthenticator(next, env.cfg, nil, nil)
 	if err != nil || a == nil { // frontend.apply rejects the removal of all credentials.
 		return err
 	}
-	s.updateOwners(context.Background())
-	missing := a.MissingTeams(s.HTTP.Authenticator())
+	updateOwners(context.Background(), env, c)
+	missing := a.MissingTeams(c.HTTP.Authenticator())
 	if len(missing) == 0 {
 		return nil
 	}
-	owning := s.teamsWithStoredWork()
+	owning := teamsWithStoredWork(c)
 	var errs []error
 	for _, id := range missing {
 		if owning[id] {
@@ -44,49 +47,47 @@ func (s *services) prepareTeamChange(next *config.Config) error {
 }
 
 // teamsWithStoredWork returns the IDs of the teams that have rules, SLOs, subscriptions or dashboards.
-func (s *services) teamsWithStoredWork() map[string]bool {
+func teamsWithStoredWork(c *wiring.Core) map[string]bool {
 	owning := map[string]bool{}
-	for _, g := range append(s.Rules.Catalog.Groups(), s.Rules.Catalog.InactiveGroups()...) {
+	for _, g := range append(c.Rules.Catalog.Groups(), c.Rules.Catalog.InactiveGroups()...) {
 		if g.Origin != nil {
 			owning[g.Origin.Team] = true
 		}
 	}
-	s.Rules.Alerts.EachQuery(func(team, _, _, _ string) { owning[team] = true })
-	_ = s.Dashboards.Each(func(team, _ string, _ []byte) { owning[team] = true }) // An unreadable dashboard must not block reloads.
+	c.Rules.Alerts.EachQuery(func(team, _, _, _ string) { owning[team] = true })
+	_ = c.Dashboards.Each(func(team, _ string, _ []byte) { owning[team] = true }) // An unreadable dashboard must not block reloads.
 	return owning
 }
 
 // updateOwnersPeriodically calls updateOwners until ctx ends.
-func (s *services) updateOwnersPeriodically(ctx context.Context) {
-	for clock.Sleep(ctx, s.env.clock(), ownerUpdateInterval) {
-		s.updateOwners(ctx)
+func updateOwnersPeriodically(ctx context.Context, env *environment, c *wiring.Core) {
+	for clock.Sleep(ctx, c.Clock, ownerUpdateInterval) {
+		updateOwners(ctx, env, c)
 	}
 }
 
 // updateOwners records what the current settings mean for stored work whose record lacks that. The records are
 // permanent, so a node whose teams differ from those of most nodes leaves this to the others.
-func (s *services) updateOwners(ctx context.Context) {
-	a := s.HTTP.Authenticator()
-	if !a.HasTeams() || s.standby.CheckWrite() != nil || s.store.cluster != nil && !s.agreesOnTeams(a) {
+func updateOwners(ctx context.Context, env *environment, c *wiring.Core) {
+	a := c.HTTP.Authenticator()
+	if !a.HasTeams() || c.Node.CheckWrite() != nil || !env.node.agreesOnTeams(a) {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, ownerUpdateTimeout)
 	defer cancel()
-	err := errors.Join(s.Rules.Catalog.UpdateOwners(limited, a.UpdatedOwner), s.Rules.Alerts.UpdateOwners(limited, a.UpdatedOwner))
+	err := errors.Join(c.Rules.Catalog.UpdateOwners(limited, a.UpdatedOwner), c.Rules.Alerts.UpdateOwners(limited, a.UpdatedOwner))
 	if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrConflict) {
-		s.env.log.Warn("failed to record the ownership of stored rules; will retry", "err", err)
+		env.log.Warn("failed to record the ownership of stored rules; will retry", "err", err)
 	}
 }
 
-// agreesOnTeams reports whether most nodes of the cluster have the same teams and scopes as this one.
-func (s *services) agreesOnTeams(a *auth.Authenticator) bool {
-	if !s.env.accessCompared.Load() || s.env.accessDiffers("", true) {
-		return false
+// isTeamRemoved reports whether the settings mark a team as removed or no longer have it. Both also suspend its rules.
+func (f *frontend) isTeamRemoved(id string) bool {
+	isMarked := func(t auth.Team) bool { return t.Removed && cmp.Or(t.ID, t.Name) == id }
+	if slices.ContainsFunc(f.env.reloads.current().Teams, isMarked) {
+		return true
 	}
-	for key := range a.AccessSettings() {
-		if s.env.accessDiffers(key, true) {
-			return false
-		}
-	}
-	return true
+
+	_, err := f.HTTP.Authenticator().AccessOf(&auth.Owner{Author: auth.Author{Team: id}})
+	return errors.Is(err, auth.ErrTeamMissing)
 }

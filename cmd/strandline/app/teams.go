@@ -1,7 +1,6 @@
 package app
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,9 +13,6 @@ import (
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/auth"
 )
-
-// compareTimeout limits how long a starting node waits for the settings of the others.
-const compareTimeout = time.Second
 
 // addAccessSettings adds the scope in effect of each team and credential to the items of the setting teams. They do
 // not change its digest, because the settings that they derive from are compared themselves. a may be nil.
@@ -31,31 +27,30 @@ func addAccessSettings(shared map[string]cluster.Setting, a *auth.Authenticator)
 	}
 }
 
-// compareAccess fetches the settings of the other nodes, so that accessDiffers is correct for the first request.
-func (s *services) compareAccess() {
-	if s.store.cluster != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), compareTimeout)
-		defer cancel()
-		s.store.cluster.RefreshSettings(ctx)
-	}
-	s.env.accessCompared.Store(true)
-}
-
-// accessDiffers implements server.Options.AccessDiffers.
-func (e *environment) accessDiffers(key string, permissive bool) bool {
-	if e.cfg.ClusterNode == "" {
-		return false
-	}
-	node := e.health.cluster.Load()
-	if node == nil || !e.accessCompared.Load() {
+func (n *clusterNode) accessDiffers(key string, permissive bool) bool {
+	if !n.accessCompared.Load() {
 		return key == server.TenantLabelSetting && permissive // An early write must not lose its tenant.
 	}
+
 	setting, item := "teams", key
 	if key == server.TenantLabelSetting {
 		setting, item = key, ""
 	}
-	same, other := node.SettingSupport(setting, item)
+	same, other := n.SettingSupport(setting, item)
 	return other > same || other > 0 && other == same && permissive
+}
+
+func (n *clusterNode) agreesOnTeams(a *auth.Authenticator) bool {
+	if !n.accessCompared.Load() || n.accessDiffers("", true) {
+		return false
+	}
+
+	for key := range a.AccessSettings() {
+		if n.accessDiffers(key, true) {
+			return false
+		}
+	}
+	return true
 }
 
 // teamProblems reports the teams whose credentials do not determine what they own.

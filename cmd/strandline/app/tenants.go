@@ -8,34 +8,34 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // tenantFeature measures the usage of tenants and teams, and shares their rate limits between nodes.
 type tenantFeature struct {
-	featureDefaults
+	wiring.FeatureDefaults
 	*tenants.Service
+	env *environment
 }
 
-func (f *tenantFeature) start(s *services) error {
-	f.Service = &tenants.Service{Label: s.env.cfg.TenantLabel, Storage: s.store.db, Quotas: s.HTTP.Quotas(), Logger: s.env.log}
-	if s.store.cluster != nil {
-		f.Cluster = s.store.cluster
-	}
-	f.SetTeams(teamsOf(s.HTTP.Authenticator()))
-	s.env.reg.MustRegister(f.Service)
+// Start implements wiring.Feature.
+func (f *tenantFeature) Start(c *wiring.Core) error {
+	f.Service = &tenants.Service{Label: f.env.cfg.TenantLabel, Storage: c.DB, Node: c.Node, Quotas: c.HTTP.Quotas(), Logger: f.env.log}
+	f.SetTeams(teamsOf(c.HTTP.Authenticator()))
+	f.env.reg.MustRegister(f.Service)
 	return nil
 }
 
-func (f *tenantFeature) startTasks(s *services) (stop func()) {
-	if s.store.cluster == nil {
+// StartTasks implements wiring.Feature.
+func (f *tenantFeature) StartTasks(c *wiring.Core) (stop func()) {
+	if !topology.InCluster(c.Node) {
 		return wiring.Background(f.Measure)
 	}
 	return wiring.Background(f.Measure, f.ShareRates)
 }
 
-func (f *tenantFeature) reload(s *services, _ *settings) {
-	f.SetTeams(teamsOf(s.HTTP.Authenticator()))
-}
+// Reload implements wiring.Feature.
+func (f *tenantFeature) Reload(c *wiring.Core) { f.SetTeams(teamsOf(c.HTTP.Authenticator())) }
 
 // teamsOf returns the selectors of each team's series. a may be nil.
 func teamsOf(a *auth.Authenticator) tenants.Teams {

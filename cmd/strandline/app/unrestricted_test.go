@@ -61,9 +61,9 @@ func TestOnlyExplicitReadsAreUnrestricted(t *testing.T) {
 			}
 
 			// A feature that has lost its scope reads nothing.
-			_, err = s.services.Query.Instant(t.Context(), "m", time.Now(), query.QueryOptions{})
+			_, err = s.core.Query.Instant(t.Context(), "m", time.Now(), query.QueryOptions{})
 			require.ErrorIs(t, err, scope.ErrMissing)
-			_, err = s.services.Live.Hub.Follow(t.Context(), live.Request{Query: "m"})
+			_, err = s.core.Live.Hub.Follow(t.Context(), live.Request{Query: "m"})
 			require.ErrorIs(t, err, scope.ErrMissing)
 		})
 	}

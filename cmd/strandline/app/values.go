@@ -1,20 +1,26 @@
 package app
 
 import (
-	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/dash"
 )
 
-// extendValues is wiring.Extensions.Values.
-func (s *services) extendValues(o *dash.Options) {
-	c := s.env.cfg
-	o.MaxMetrics = c.DashboardMaxMetrics
-	o.MaxSeries = c.DashboardMaxSeries
-	o.MaxResponseBytes = int(c.DashboardMaxResponseBytes)
-	o.CacheLife = orNegative(c.DashboardCacheLife)
-	o.CacheBytes = s.env.memory().dashboardCache
-	o.Ready = s.env.health.ready
-	if s.store.cluster != nil {
-		o.Warnings = cluster.Warnings
+// valuesFeature applies the settings to the endpoints for metric values.
+type valuesFeature struct {
+	wiring.Values
+	env *environment
+}
+
+// Start implements wiring.Feature.
+func (f *valuesFeature) Start(core *wiring.Core) error {
+	c := f.env.cfg
+	f.Options = dash.Options{
+		MaxMetrics:       c.DashboardMaxMetrics,
+		MaxSeries:        c.DashboardMaxSeries,
+		MaxResponseBytes: int(c.DashboardMaxResponseBytes),
+		CacheLife:        orNegative(c.DashboardCacheLife),
+		CacheBytes:       f.env.memory().dashboardCache,
+		Ready:            f.env.health.ready,
 	}
+	return f.Values.Start(core)
 }

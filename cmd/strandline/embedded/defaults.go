@@ -4,19 +4,6 @@ import (
 	"math"
 	"runtime/debug"
 	"strings"
-	"time"
-)
-
-// These values equal the default settings of the server, so that it gives the same results for the same directory.
-const (
-	lookback        = 5 * time.Minute
-	queryTimeout    = 2 * time.Minute
-	ruleInterval    = time.Minute
-	replicaLabel    = "__replica__"
-	outageTolerance = time.Hour
-	gracePeriod     = 10 * time.Minute
-	repairWindow    = 3 * time.Hour
-	scrubRate       = 1 << 20
 )
 
 // These values are smaller than the server's, because the memory, the disk and the file descriptors belong to the host.

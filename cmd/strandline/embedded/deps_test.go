@@ -31,7 +31,7 @@ func TestDependencies(t *testing.T) {
 		pkg, module, _ := strings.Cut(line, " ")
 		modules[module] = true
 		if slices.ContainsFunc(heavy, func(prefix string) bool { return strings.HasPrefix(pkg, prefix) }) {
-			t.Errorf("the package depends on %s; let package app add that feature with wiring.Extensions", pkg)
+			t.Errorf("the package depends on %s; let package app add that feature to its own list", pkg)
 		}
 	}
 	require.LessOrEqual(t, len(modules), maxModules)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -22,10 +21,12 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/dash"
 	"github.com/strandline-db/strandline/server/dashboards"
+	"github.com/strandline-db/strandline/server/defaults"
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/live"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // clusterIdentityFile exists in the data directory of a cluster node. Package cluster, which defines it, is too large to import.
@@ -44,14 +45,15 @@ func (db *DB) start(dir string, o *Options) error {
 
 	db.log = slog.New(server.LogHandler(o.Logger.Handler()))
 	external, _ := o.externalURL() // It is validated.
-	db.core = wiring.New(coreOptions(dir, o, db.log), db.extensions(external))
+	ruleFeature := &wiring.Rules{Settings: wiring.RuleSettings{ExternalURL: external, StateBytes: memoryShare() / 2}}
+	db.core = wiring.New(coreOptions(dir, o, db.log, db.features(ruleFeature)))
 	if err := db.core.NewServer(&server.Options{ExternalURL: external, MaxBody: maxBodyBytes}); err != nil {
 		return err
 	}
 
 	starting := db.core.StartEngine(&engine.Options{
 		Retention: o.Retention, RetentionBytes: o.MaxBytes,
-		Shards: shards, SegmentBytes: segmentBytes, MaxOpenFiles: maxOpenFiles, ScrubRate: scrubRate,
+		Shards: shards, SegmentBytes: segmentBytes, MaxOpenFiles: maxOpenFiles, ScrubRate: defaults.ScrubRate,
 		MaxSeries: maxSeries, SeriesBytes: memoryShare(), HeadBytes: headBytes, IndexCacheBytes: cacheBytes,
 		OnFailure: func(err error) { db.failed <- err },
 	})
@@ -65,6 +67,7 @@ func (db *DB) start(dir string, o *Options) error {
 
 	if o.OnAlert != nil {
 		db.notifier = startNotifier(o.OnAlert, db.log)
+		ruleFeature.Settings.Notifier = db.notifier
 	}
 	if err := db.startFeatures(starting, storage); err != nil {
 		defer db.notifier.close()
@@ -76,7 +79,7 @@ func (db *DB) start(dir string, o *Options) error {
 		db.log.Warn("failed to save a copy of Options.Files; the strandline binary would not run their current rules and SLOs", "err", err)
 	}
 
-	db.core.Rules.Catalog.SetDefaults(db.core.Query.Parser(), rules.Defaults{Interval: ruleInterval})
+	db.core.Rules.Catalog.SetDefaults(db.core.Query.Parser(), rules.Defaults{Interval: defaults.RuleInterval})
 	db.core.Rules.Catalog.SetConfigured(groups)
 	db.core.SLO.Set(objectives)
 	db.timestamps = &timestamper{now: time.Now, storage: storage.Reader()}
@@ -86,7 +89,7 @@ func (db *DB) start(dir string, o *Options) error {
 
 // startFeatures passes the storage to the Core, even if it fails.
 func (db *DB) startFeatures(starting *engine.Starting, storage *engine.DB) error {
-	err := db.core.StartQueries(storage, storage.Reader(), &query.Options{SubqueryStep: ruleInterval, CacheBytes: cacheBytes})
+	err := db.core.StartQueries(wiring.LocalData(storage), &query.Options{SubqueryStep: defaults.RuleInterval, CacheBytes: cacheBytes})
 	if err != nil {
 		return err
 	}
@@ -97,6 +100,7 @@ func (db *DB) startFeatures(starting *engine.Starting, storage *engine.DB) error
 	if err := db.core.Start(); err != nil {
 		return err
 	}
+	db.core.Reload()
 	return db.core.Mount()
 }
 
@@ -111,37 +115,37 @@ func resolveDirectory(dir string) (string, error) {
 	return filepath.Abs(dir)
 }
 
-func coreOptions(dir string, o *Options, log *slog.Logger) wiring.Options {
+func coreOptions(dir string, o *Options, log *slog.Logger, features []wiring.Feature) wiring.Options {
 	reads := budget.New(budget.Options{Bytes: memoryShare(), Logger: log})
 	return wiring.Options{
+		Node: topology.Standalone{}, Features: features,
 		Dir: dir, Version: version(), Files: o.Files, Gatherer: o.Gatherer, ScrapeInterval: o.GatherInterval,
-		Lookback: lookback, QueryTimeout: queryTimeout, ReplicaLabel: replicaLabel, BodyBytes: bodyBytes,
+		Lookback: defaults.Lookback, QueryTimeout: defaults.QueryTimeout, ReplicaLabel: defaults.ReplicaLabel, BodyBytes: bodyBytes,
 		ExternalLabels:  labels.EmptyLabels,
-		OutageTolerance: outageTolerance, GracePeriod: gracePeriod, RepairWindow: repairWindow,
-		Log: log, Registry: prometheus.NewRegistry(), Clock: clock.Real{},
+		OutageTolerance: defaults.OutageTolerance, GracePeriod: defaults.GracePeriod, RepairWindow: defaults.RepairWindow,
+		Log: log, Registry: prometheus.NewRegistry(),
 		Budget: reads, Jobs: budget.NewJobs(budget.JobOptions{Reads: reads, Logger: log}),
 	}
 }
 
-func (db *DB) extensions(external *url.URL) wiring.Extensions {
-	return wiring.Extensions{
-		API:        func(o *api.Options) { o.Flags = db.flags },
-		Values:     func(o *dash.Options) { o.CacheBytes = cacheBytes },
-		Dashboards: func(o *dashboards.Options) { o.OmitServerDashboards = true },
-		Live:       func(o *wiring.LiveOptions) { o.Server.Compression = true },
-		Rules: func(o *rules.Options) error {
-			o.ExternalURL = external
-			o.StateBytes = memoryShare() / 2
-			if db.notifier != nil {
-				o.Notifier = db.notifier
-			}
-			return nil
-		},
-		Catalog: func(o *rules.CatalogOptions) {
-			if db.notifier != nil {
-				o.Alertmanagers = nil // Otherwise, saving an alert warns that nobody will be notified.
-			}
-		},
+// features lists the features of a DB; see wiring.Options.Features for their order.
+func (db *DB) features(rules *wiring.Rules) []wiring.Feature {
+	return []wiring.Feature{
+		wiring.Sessions{},
+		wiring.SelfScrape{},
+		&wiring.PushGroups{},
+		wiring.FirstTenant{},
+		&wiring.StorageProblems{},
+		&wiring.API{Options: api.Options{Flags: db.flags}},
+		&wiring.Waste{},
+		&wiring.Values{Options: dash.Options{CacheBytes: cacheBytes}},
+		&wiring.Changes{},
+		&wiring.Dashboards{Options: dashboards.Options{OmitServerDashboards: true}},
+		rules,
+		&wiring.Senders{},
+		&wiring.SLO{},
+		&wiring.Silences{},
+		&wiring.Live{ServerOptions: live.Options{Compression: true}},
 	}
 }
 

@@ -56,10 +56,10 @@ func onLeader[Q, R any](ctx context.Context, s *Scraper, call httpjson.Call[Q, R
 		return out, err
 	}
 	return httpjson.Share(&s.listings, call.Path+string(key), func() (R, error) {
-		if s.o.Cluster == nil || s.o.Cluster.Leads() {
+		if s.o.Node.LeadsMetadata() {
 			return local(ctx, q)
 		}
-		out, err := call.OnLeader(ctx, s.o.Cluster, q)
+		out, err := call.OnLeader(ctx, s.o.Node, q)
 		if err == nil || budget.Exhausted(err) {
 			return out, err
 		}

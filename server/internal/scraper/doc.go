@@ -14,7 +14,7 @@
 //     write-relabel-configs (inherit.go), and those of targets that are removed during a restart (restart.go, savedtargets.go).
 //     They are all found in the storage (stored.go), with a description of the target's series (footprint.go).
 //   - The selection of this node's targets in a cluster (units.go). Every node runs discovery, and scrapes the
-//     targets that the Cluster grants to it. It confirms that no other node has taken over a target before
+//     targets that its lease grants to it. It confirms that no other node has taken over a target before
 //     it stores a scrape or a stale marker.
 //   - The limits on the targets of this node: their memory (sizes.go), and the addresses that only other nodes can
 //     reach (reachability.go).

@@ -17,7 +17,7 @@ import (
 // current is the footprint of the scrape, and relabeling the version of write-relabel-configs.
 func (t *term) inheritedMarkers(target *scrapeloop.Target, state *targetState, r *scrapepage.Result, current footprint, relabeling uint64) *model.Batch {
 	o := &t.scraper.o
-	if o.Storage == nil || o.Unavailable() != nil { // The query would time out, and delay the scrapes of other targets.
+	if o.Storage == nil || o.Node.UnavailableSeries() != nil { // The query would time out, and delay the scrapes of other targets.
 		return nil
 	}
 	first := state.stored[0] == 0

@@ -17,7 +17,7 @@ const (
 	// timeTolerance is the maximum difference between Options.Now and a timestamp that is kept. The scrape
 	// loop aligns timestamps by a few milliseconds, so that they compress better. The wait for a group of scrapes is added to it.
 	timeTolerance = 50 * time.Millisecond
-	// renewalTime is the maximum age of a lease for which Cluster.Fence reports that a unit has no later owner.
+	// renewalTime is the maximum age of a lease for which Lease.Fence reports that a unit has no later owner.
 	renewalTime = time.Second
 	// confirmTimeout limits one request for the confirmation of a grant.
 	confirmTimeout = 2 * time.Second
@@ -38,17 +38,17 @@ var errUnconfirmed = errors.New("cannot confirm that this node still has the tar
 // scrapeStart is the state of this node before it sends the request of a scrape.
 type scrapeStart struct {
 	time time.Time
-	// These are only set in a cluster. See Cluster.Grant and Cluster.Fence.
+	// These are only set in a cluster. See Lease.Grant and Lease.Fence.
 	unit, grant uint64
 	after       int64
 }
 
 func (s *Scraper) startScrape(target *scrapeloop.Target) scrapeStart {
-	start := scrapeStart{time: s.o.Now()}
-	if s.o.Cluster != nil {
+	start := scrapeStart{time: s.o.Node.Now()}
+	if s.o.inCluster() {
 		start.unit = unitOf(target.Target)
-		start.grant = s.o.Cluster.Grant(start.unit)
-		start.after, _ = s.o.Cluster.Fence(start.unit)
+		start.grant = s.o.lease().Grant(start.unit)
+		start.after, _ = s.o.lease().Fence(start.unit)
 	}
 	return start
 }
@@ -77,13 +77,13 @@ func (t *term) checkOrder(target *scrapeloop.Target, start scrapeStart, timestam
 	if setback > maxSetback {
 		t.scraper.warnOfSetback(time.UnixMilli(timestamp), setback)
 	}
-	if o.Cluster == nil {
+	if !o.inCluster() {
 		return nil
 	}
 	if start.grant == 0 || timestamp <= start.after {
 		return errMoved
 	}
-	untilNext := start.time.Add(target.Interval()).Sub(o.Now())
+	untilNext := start.time.Add(target.Interval()).Sub(o.Node.Now())
 	return t.confirmGrant(start.unit, start.grant, max(untilNext, electionTime))
 }
 
@@ -96,12 +96,12 @@ func (s *Scraper) warnOfSetback(start time.Time, setback time.Duration) {
 
 // checkClockAtStart warns if the clock precedes a saved scrape. A node of a cluster uses the time of the others instead.
 func (s *Scraper) checkClockAtStart() {
-	now := s.o.Now()
+	now := s.o.Node.Now()
 	var setback time.Duration
 	for _, saved := range s.saved {
 		setback = max(setback, time.UnixMilli(saved.LastScrape).Sub(now))
 	}
-	if setback > timeTolerance && s.o.Cluster == nil {
+	if setback > timeTolerance && !s.o.inCluster() {
 		s.warnOfSetback(now, setback)
 	}
 }
@@ -109,21 +109,21 @@ func (s *Scraper) checkClockAtStart() {
 // confirmGrant returns nil if this node had a unit at some time after the call, within a timeout of at least renewalTime. The
 // age of the lease is no evidence of that, because the clocks of a suspended machine stand still.
 func (t *term) confirmGrant(unit, grant uint64, timeout time.Duration) error {
-	cluster := t.scraper.o.Cluster
+	lease := t.scraper.o.lease()
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	for {
 		attempt, cancelAttempt := context.WithTimeout(ctx, confirmTimeout)
-		confirmed, err := cluster.Confirm(attempt, unit, grant)
+		confirmed, err := lease.Confirm(attempt, unit, grant)
 		cancelAttempt()
 		if err == nil && confirmed {
 			return nil
 		}
-		if err == nil || t.ctx.Err() != nil || cluster.Grant(unit) != grant {
+		if err == nil || t.ctx.Err() != nil || lease.Grant(unit) != grant {
 			return errMoved
 		}
-		if _, exclusive := cluster.Fence(unit); exclusive && time.Since(began) >= renewalTime {
+		if _, exclusive := lease.Fence(unit); exclusive && time.Since(began) >= renewalTime {
 			return nil // The leader has renewed the lease since the call.
 		}
 		if ctx.Err() != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // scrapeAt commits a scrape that is due at a time of the local clock, and returns the timestamps that it wrote. during runs while
@@ -118,7 +119,7 @@ func (*unleased) Epoch() uint64 { return 0 }
 
 func TestExpiredLeaseIsNoMove(t *testing.T) {
 	target := newTarget("a")
-	for want, cluster := range map[skipReason]Cluster{skipUnconfirmed: &unleased{}, "": &granting{}} {
+	for want, cluster := range map[skipReason]topology.Lease{skipUnconfirmed: &unleased{}, "": &granting{}} {
 		f := newTermFixture(t, cluster)
 		require.Empty(t, f.scrape(target, "a"))
 		require.Equal(t, want, f.scraper.skips.last(target).reason)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -25,7 +26,7 @@ import (
 // scrape is skipped, and the cluster moves the targets with that address.
 
 const (
-	// dialTimeout is shorter than the timeout of Placement.AskWitnesses.
+	// dialTimeout is shorter than the timeout of Lease.AskWitnesses.
 	dialTimeout = 2 * time.Second
 	// verdictTime is how long the failures of an address are attributed to its targets without another check.
 	verdictTime = 30 * time.Second
@@ -39,7 +40,7 @@ var callDial = httpjson.Call[string, bool]{Path: "/scrape/dial"}
 
 // reachability finds the addresses that only other nodes can connect to. It is safe for concurrent use.
 type reachability struct {
-	placement Placement
+	lease     topology.Lease
 	endpoints func() *endpointIndex
 	dial      func(ctx context.Context, address string) error
 	logger    *slog.Logger
@@ -54,8 +55,8 @@ type reachability struct {
 	}
 }
 
-func newReachability(placement Placement, endpoints func() *endpointIndex, dial commonconfig.DialContextFunc, logger *slog.Logger) *reachability {
-	r := &reachability{placement: placement, endpoints: endpoints, dial: connectionCheck(dial), logger: logger, changed: make(chan struct{}, 1)}
+func newReachability(lease topology.Lease, endpoints func() *endpointIndex, dial commonconfig.DialContextFunc, logger *slog.Logger) *reachability {
+	r := &reachability{lease: lease, endpoints: endpoints, dial: connectionCheck(dial), logger: logger, changed: make(chan struct{}, 1)}
 	r.mu.blocked = map[string]bool{}
 	r.mu.cleared = map[string]time.Time{}
 	return r
@@ -100,7 +101,7 @@ func (e endpoint) address() string {
 // blocksScrape reports whether a scrape has failed with err only because of this node's network.
 func (s *Scraper) blocksScrape(ctx context.Context, target *scrapeloop.Target, err error) bool {
 	_, noResponse := errors.AsType[*url.Error](err)
-	if s.o.Placement == nil || !noResponse && !errors.Is(err, context.DeadlineExceeded) {
+	if !s.o.inCluster() || !noResponse && !errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
 	e := endpoint{url: target.URL().String(), socket: target.GetValue(scrape.UnixSocketLabel)}
@@ -130,7 +131,7 @@ func (r *reachability) isBlocked(ctx context.Context, address string) bool {
 // started does not appear to be blocked.
 func (r *reachability) check(ctx context.Context, address string) (blocked bool) {
 	var err error
-	reached, _, _ := callDial.OnPeers(ctx, witnesses{r.placement}, address) // a node that fails is no evidence
+	reached, _, _ := callDial.OnPeers(ctx, witnesses{r.lease}, address) // a node that fails is no evidence
 	if slices.Contains(reached, true) {
 		err = r.dial(ctx, address)
 	}
@@ -169,7 +170,7 @@ func (r *reachability) record(address string, blocked bool) (changed bool) {
 }
 
 // witnesses implements httpjson.Peers.
-type witnesses struct{ Placement }
+type witnesses struct{ topology.Lease }
 
 func (w witnesses) AskPeers(ctx context.Context, path, query string) ([][]byte, []string) {
 	return w.AskWitnesses(ctx, path, query)
@@ -207,7 +208,7 @@ func (r *reachability) publish(ctx context.Context) {
 	for clock.Sleep(ctx, clock.Real{}, reactionTime) {
 		select {
 		case <-r.changed:
-			r.placement.SetUnreachable(r.blockedUnits())
+			r.lease.SetUnreachable(r.blockedUnits())
 		case <-ctx.Done():
 		}
 	}

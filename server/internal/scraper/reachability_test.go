@@ -18,10 +18,13 @@ import (
 
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
-// dialNode is a node whose connections the test controls. It implements Placement, with at most one witness.
+// dialNode is a node whose connections the test controls. It implements topology.Lease, with at most one witness.
 type dialNode struct {
+	topology.SoleLease
 	*reachability
 	witness     *dialNode
 	fails       atomic.Bool
@@ -49,8 +52,7 @@ func newDialNode(witness *dialNode) *dialNode {
 	return n
 }
 
-func (n *dialNode) SetMemory(map[uint64]int64, int64) {}
-func (n *dialNode) SetUnreachable(units []uint64)     { n.unreachable.Store(&units) }
+func (n *dialNode) SetUnreachable(units []uint64) { n.unreachable.Store(&units) }
 
 func (n *dialNode) AskWitnesses(ctx context.Context, path, query string) ([][]byte, []string) {
 	if n.witness == nil {
@@ -109,7 +111,7 @@ func TestBlockedAddressIsReportedUntilItEnds(t *testing.T) {
 func TestOnlyFailuresWithoutResponseAreChecked(t *testing.T) {
 	s := New(Options{})
 	n := newDialNode(nil)
-	s.o.Placement = n
+	s.o.Node = topologytest.Node{Name: "n1", Lease: n}
 	s.reachability = n.reachability
 	target := newTarget("a", "__scheme__", "http", "__address__", "a")
 	n.record("a:80", true)

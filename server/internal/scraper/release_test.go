@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 const (
@@ -72,13 +73,13 @@ type heapFixture struct {
 
 func startHeapFixture(t *testing.T) *heapFixture {
 	// A first scrape within timeTolerance of the stopped clock would get a later timestamp than the following ones.
-	f := &heapFixture{member: member{"n1", new(atomic.Pointer[Scraper])}, now: time.Now().Add(-2 * timeTolerance),
+	f := &heapFixture{member: member{name: "n1", leader: new(atomic.Pointer[Scraper])}, now: time.Now().Add(-2 * timeTolerance),
 		paused: make(chan struct{}), resumed: make(chan struct{}), moved: make(chan struct{})}
 	f.move = sync.OnceFunc(func() { close(f.moved) })
 	f.respond(writeSeries)
 	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) { (*f.handler.Load())(w, r) })
 	f.baseline = liveHeap()
-	f.scraper = New(Options{Node: f.name, Cluster: f, Appender: f, Now: func() time.Time { return f.now }})
+	f.scraper = New(Options{Node: topologytest.Node{Name: f.name, Lease: f, OnNow: func() time.Time { return f.now }}, Appender: f})
 	f.leader.Store(f.scraper)
 	t.Cleanup(f.scraper.Close)
 	t.Cleanup(f.move)

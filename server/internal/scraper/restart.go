@@ -40,7 +40,7 @@ func (s *Scraper) loadTargets() {
 		s.o.Logger.Warn("failed to read the saved scrape targets; those that no longer exist get no stale markers", "file", s.o.StateFile, "err", err)
 	}
 	s.checkClockAtStart()
-	s.expireSavedTargets(s.o.Now())
+	s.expireSavedTargets(s.o.Node.Now())
 	footprints, counts := map[uint64]footprint{}, map[uint64]int{}
 	for _, saved := range s.saved {
 		unit := unitOf(saved.target().Target)

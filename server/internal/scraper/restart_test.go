@@ -21,12 +21,13 @@ import (
 	"github.com/strandline-db/strandline/server/internal/providers"
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // restart returns the fixture of the next process after a crash. It has the same storage, and its discovery has synchronized and
 // found the given targets.
-func (f *termFixture) restart(t *testing.T, cluster Cluster, targets ...*scrapeloop.Target) *termFixture {
+func (f *termFixture) restart(t *testing.T, cluster topology.Lease, targets ...*scrapeloop.Target) *termFixture {
 	if f.scraper.o.StateFile == "" {
 		f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
 		f.term.checkpoint(f.now)

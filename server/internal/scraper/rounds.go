@@ -13,7 +13,7 @@ import (
 )
 
 // A write and a confirmation each cost more than a small scrape. Small scrapes therefore wait for the next round, in which
-// they call Cluster.Confirm concurrently, so that the calls share a request, and are then merged into one batch. Rounds are
+// they call Lease.Confirm concurrently, so that the calls share a request, and are then merged into one batch. Rounds are
 // aligned to the clock, so that the nodes of a cluster also share fsyncs. No round waits for the previous one.
 
 const (

@@ -15,51 +15,30 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
-	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/internal/promconfig"
 	"github.com/strandline-db/strandline/server/internal/providers"
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
 	// reactionTime is how long a change of the configuration or of the discovered targets may go unnoticed.
 	reactionTime = 100 * time.Millisecond
-	// pauseInterval is how often a standalone server polls Options.Paused.
-	pauseInterval = 500 * time.Millisecond
 	// closeWait limits how long Close waits for targets that do not respond.
 	closeWait = time.Second
 )
 
-// Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
-type Cluster interface {
-	// collect.Cluster documents these methods. See units.go for the units of a Scraper.
-	OfferUnits(versions map[uint64]uint64, sources map[uint64][]uint64, incomplete map[uint64]bool)
-	Changed() <-chan struct{}
-	Grant(id uint64) uint64
-	Epoch() uint64
-	SetCosts(costs map[uint64]float64)
-	Fence(id uint64) (after int64, exclusive bool)
-	Confirm(ctx context.Context, id, grant uint64) (bool, error)
-	httpjson.Peers
-
-	// Leads reports whether this node leads the metadata group.
-	Leads() bool
-	// ConfigWarnings describes how the scrape configuration differs between the nodes.
-	ConfigWarnings() []string
-	httpjson.Leader
-}
-
 // Options configure a Scraper. Only Appender is required.
 type Options struct {
-	Appender    ingest.Appender
-	Storage     storage.Queryable // to find the series that a target had before this node took over
-	Cluster     Cluster           // nil in standalone mode
-	Placement   Placement         // optional; requires Cluster
-	Node        string            // name of this node in the cluster
+	Appender ingest.Appender
+	Storage  storage.Queryable // to find the series that a target had before this node took over
+	// Node has the lease on the targets, and the time for their samples. See units.go for the units. While it is not
+	// active, the scrapes stop as if it had lost the lease. The default is a standalone server.
+	Node        topology.Node
 	UserAgent   string
 	StateFile   string         // keeps the targets across a restart
 	MemoryBytes int64          // for all targets and their writes; 0 means no limit
@@ -70,15 +49,11 @@ type Options struct {
 	DirectAppender ingest.Appender
 	// Dial connects to HTTP discovery, and checks whether targets are reachable. The default is the host's network.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Paused, if set, stops the scrapes while it returns true, like the loss of a lease.
-	Paused func() bool
-	// Now returns the time for the timestamps of samples. The default is time.Now.
-	Now func() time.Time
+	// ConfigWarnings describes how the scrape configuration differs between the nodes. It is optional, and called concurrently.
+	ConfigWarnings func() []string
 	// StoredKey returns the key under which Appender stores a series, or nil if it drops the series. The default
 	// returns its argument.
 	StoredKey func(key []byte) []byte
-	// Unavailable identifies the series of shards without a quorum, which scrapes then omit. By default there are none.
-	Unavailable func() func(key []byte) bool
 	// DiscoveryFailures returns the failures of discovery that the providers do not report, such as those of the
 	// Kubernetes client, without credentials. It is called concurrently.
 	DiscoveryFailures func() []string
@@ -88,6 +63,12 @@ type Options struct {
 	// OtherFailing reports whether a provider outside of the scraper has a current error. It is called concurrently.
 	OtherFailing func() bool
 }
+
+// lease returns this node's share of the targets.
+func (o *Options) lease() topology.Lease { return o.Node.Work(topology.Targets) }
+
+// inCluster reports whether targets can move to and from other nodes.
+func (o *Options) inCluster() bool { return topology.InCluster(o.Node) }
 
 // Scraper scrapes the targets of the last Config applied.
 type Scraper struct {
@@ -146,14 +127,14 @@ func New(o Options) *Scraper {
 	if o.DirectAppender == nil {
 		o.DirectAppender = o.Appender
 	}
-	if o.Now == nil {
-		o.Now = time.Now
+	if o.Node == nil {
+		o.Node = topology.Standalone{}
 	}
 	if o.StoredKey == nil {
 		o.StoredKey = func(key []byte) []byte { return key }
 	}
-	if o.Unavailable == nil {
-		o.Unavailable = func() func([]byte) bool { return nil }
+	if o.ConfigWarnings == nil {
+		o.ConfigWarnings = func() []string { return nil }
 	}
 	if o.DiscoveryFailures == nil {
 		o.DiscoveryFailures = func() []string { return nil }
@@ -178,7 +159,7 @@ func New(o Options) *Scraper {
 	s.memory = newMemoryBudget(o.MemoryBytes)
 	s.providers = providers.NewFactory(o.Registerer, o.UserAgent, s.memory.targetLimit/2, o.Dial) // as for the response of a target
 	s.targets = s.providers.NewSet(providers.Scraping)
-	s.reachability = newReachability(o.Placement, s.endpoints.Load, o.Dial, o.Logger)
+	s.reachability = newReachability(o.lease(), s.endpoints.Load, o.Dial, o.Logger)
 	s.pendingObjects.Store(&[]providers.Pending{{Source: "the scrape configuration"}})
 	o.Registerer.MustRegister(newDiscoveryMetric(s))
 	s.created = time.Now()
@@ -191,7 +172,7 @@ func New(o Options) *Scraper {
 	s.metrics = metrics{dropped.WithLabelValues("duplicate"), dropped.WithLabelValues("write_failed")}
 	o.Registerer.MustRegister(dropped, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_active",
 		Help: "Whether this node has scrape jobs and, in a cluster, is assigned some of their targets."}, func() float64 {
-		if s.term.Load() == nil || len(s.config.Load().Jobs) == 0 || o.Cluster != nil && s.owned.Load() == 0 {
+		if s.term.Load() == nil || len(s.config.Load().Jobs) == 0 || o.inCluster() && s.owned.Load() == 0 {
 			return 0
 		}
 		return 1
@@ -253,10 +234,8 @@ func (s *Scraper) start() (err error) {
 	wg.Go(func() { s.assign(ctx, latest) })
 	wg.Go(func() { s.forwardTargets(ctx, latest) })
 	wg.Go(func() { s.watchMemory(ctx) })
-	if s.o.Cluster != nil {
+	if s.o.inCluster() {
 		wg.Go(func() { s.watchSkippedOfPeers(ctx) })
-	}
-	if s.o.Placement != nil {
 		wg.Go(func() { s.reportSizes(ctx) })
 		wg.Go(func() { s.reachability.publish(ctx) })
 		wg.Go(func() { s.reachability.recheck(ctx) })
@@ -300,15 +279,14 @@ func (s *Scraper) forwardTargets(ctx context.Context, latest <-chan map[string][
 // assign keeps the discovered targets in latest, which has a capacity of one: in a cluster, only those that are granted to
 // this node. Discovery runs on every node, so that a takeover does not wait for it.
 func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgroup.Group) {
+	// A lease expires without an event, so a cluster node polls it.
 	var poll <-chan time.Time
-	var granted <-chan struct{}
-	if s.o.Cluster != nil {
-		ticker := time.NewTicker(reactionTime)
-		defer ticker.Stop()
-		poll, granted = ticker.C, s.o.Cluster.Changed()
-	} else if s.o.Paused != nil {
-		poll = time.Tick(pauseInterval)
+	if s.o.inCluster() {
+		poll = time.Tick(reactionTime)
 	}
+	granted := s.o.lease().Changed()
+	roleChanged := s.o.Node.WatchActive()
+
 	var discovered map[string][]*targetgroup.Group
 	withhold := true // the targets of Fallback jobs, until the first time that all Covering jobs are known
 	coverDeadline := time.After(coverWait)
@@ -318,7 +296,7 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 			c := s.config.Load()
 			withhold = withhold && awaitsCovering(c, synchronized)
 			discovered = s.selectEndpoints(c, groups, synchronized, withhold)
-			if s.o.Cluster != nil {
+			if s.o.inCluster() {
 				s.offer(discovered, synchronized)
 			}
 		})
@@ -334,6 +312,8 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 			withhold = false
 			update()
 		case <-granted:
+		case <-roleChanged:
+			updated = false
 		case <-poll:
 			updated = false
 		case <-ctx.Done():
@@ -365,15 +345,12 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 	}
 }
 
-// epoch is Cluster.Epoch. A standalone node needs no lease.
+// epoch returns the epoch of the lease, or 0 while this node is not active.
 func (s *Scraper) epoch() uint64 {
-	if s.o.Paused != nil && s.o.Paused() {
+	if !s.o.Node.Active() {
 		return 0
 	}
-	if s.o.Cluster == nil {
-		return 1
-	}
-	return s.o.Cluster.Epoch()
+	return s.o.lease().Epoch()
 }
 
 // setEpoch starts or ends a term if necessary. A term also ends if the lease was lost and

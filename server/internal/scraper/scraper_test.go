@@ -31,6 +31,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/redact"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 func TestMain(m *testing.M) {
@@ -147,31 +148,31 @@ scrape_configs:
 
 // member is a node of a cluster whose leader the test sets. The leader has all targets.
 type member struct {
+	topology.Standalone
+	topology.SoleLease
 	name   string
 	leader *atomic.Pointer[Scraper]
 }
 
+// optionsOf returns the options of a scraper on a member.
+func optionsOf(name string, leader *atomic.Pointer[Scraper]) Options {
+	return Options{Node: member{name: name, leader: leader}, ConfigWarnings: func() []string { return []string{"warning of " + name} }}
+}
+
 func (m member) Epoch() uint64 {
-	if leader := m.leader.Load(); leader != nil && leader.o.Node == m.name {
+	if leader := m.leader.Load(); leader != nil && leader.o.Node.NodeName() == m.name {
 		return 1
 	}
 	return 0
 }
 
-func (m member) Leads() bool                 { return m.Epoch() != 0 }
-func (m member) Grant(uint64) uint64         { return m.Epoch() }
-func (m member) Changed() <-chan struct{}    { return nil }
-func (m member) SetCosts(map[uint64]float64) {}
+func (m member) NodeName() string                  { return m.name }
+func (m member) Work(topology.Kind) topology.Lease { return m }
+func (m member) LeadsMetadata() bool               { return m.Epoch() != 0 }
+func (m member) Grant(uint64) uint64               { return m.Epoch() }
+func (m member) Fence(uint64) (int64, bool)        { return 0, m.LeadsMetadata() }
 
-func (m member) OfferUnits(map[uint64]uint64, map[uint64][]uint64, map[uint64]bool) {}
-
-func (m member) Fence(uint64) (int64, bool) { return 0, m.Leads() }
-
-func (m member) Confirm(context.Context, uint64, uint64) (bool, error) { return m.Leads(), nil }
-
-func (m member) AskPeers(context.Context, string, string) ([][]byte, []string) { return nil, nil }
-
-func (m member) ConfigWarnings() []string { return []string{"warning of " + m.name} }
+func (m member) Confirm(context.Context, uint64, uint64) (bool, error) { return m.LeadsMetadata(), nil }
 
 func (m member) AskMetadataLeader(ctx context.Context, path, query string) (int, []byte, error) {
 	leader := m.leader.Load()
@@ -186,9 +187,9 @@ func TestLeadershipMovesAndReturns(t *testing.T) {
 	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "# TYPE m gauge\nm 1\n") })
 	config := fmt.Sprintf("scrape_configs: [{job_name: a, scrape_interval: 200ms, static_configs: [{targets: [%q]}]}]", addr)
 	var leader atomic.Pointer[Scraper]
-	n1, r1, _ := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}}, config)
-	n2, r2, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, config)
-	n3, _, _ := startScraper(t, Options{Node: "n3", Cluster: member{"n3", &leader}}, "")
+	n1, r1, _ := startScraper(t, optionsOf("n1", &leader), config)
+	n2, r2, _ := startScraper(t, optionsOf("n2", &leader), config)
+	n3, _, _ := startScraper(t, optionsOf("n3", &leader), "")
 	_, err := n1.Targets(t.Context(), api.TargetQuery{})
 	require.ErrorIs(t, err, model.ErrUnavailable)
 	_, err = n3.Targets(t.Context(), api.TargetQuery{})
@@ -207,7 +208,7 @@ func TestLeadershipMovesAndReturns(t *testing.T) {
 				require.NoError(c, err)
 				assert.True(t, len(targets.Active) > 0 || strings.Contains(strings.Join(targets.Warnings, ""), "Scraping is moving"), "an empty list needs a warning")
 				require.Len(c, targets.Active, 1)
-				require.Equal(c, next.o.Node, targets.Active[0].Node)
+				require.Equal(c, next.o.Node.NodeName(), targets.Active[0].Node)
 				require.Equal(c, s == next, s.term.Load() != nil)
 			}
 		})
@@ -230,8 +231,10 @@ func TestListingsAreCharged(t *testing.T) {
   relabel_configs: [{source_labels: [__address__], regex: dropped, action: drop}]}]`, addr, strings.Repeat("x", 300_000))
 	var leader atomic.Pointer[Scraper]
 	memory := budget.New(budget.Options{Bytes: 8 << 20, Wait: time.Millisecond})
-	n1, _, _ := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}, Budget: memory}, config)
-	n2, _, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, config)
+	o := optionsOf("n1", &leader)
+	o.Budget = memory
+	n1, _, _ := startScraper(t, o, config)
+	n2, _, _ := startScraper(t, optionsOf("n2", &leader), config)
 	leader.Store(n1)
 	eventually(t, func(c *assert.CollectT) {
 		list, _ := n2.TargetMetadata(t.Context(), api.TargetMetadataQuery{Limit: 1})
@@ -262,7 +265,7 @@ func TestConcurrentListingsAreShared(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var calls, failures atomic.Int32
 			var wg sync.WaitGroup
-			s := &Scraper{}
+			s := &Scraper{o: Options{Node: topology.Standalone{}}}
 			for range 10 {
 				wg.Go(func() {
 					if _, err := onLeader(t.Context(), s, httpjson.Call[int, int]{}, 0, func(context.Context, int) (int, error) {
@@ -284,8 +287,8 @@ func TestConcurrentListingsAreShared(t *testing.T) {
 
 func TestTargetsIncludeConfigWarnings(t *testing.T) {
 	var leader atomic.Pointer[Scraper]
-	n1, _, _ := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}}, "")
-	n2, _, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, "")
+	n1, _, _ := startScraper(t, optionsOf("n1", &leader), "")
+	n2, _, _ := startScraper(t, optionsOf("n2", &leader), "")
 	leader.Store(n1)
 	targets, err := n2.Targets(t.Context(), api.TargetQuery{})
 	require.NoError(t, err)

@@ -11,13 +11,6 @@ import (
 // sizeInterval is how often the memory of the targets is reported to the cluster.
 const sizeInterval = 5 * time.Second
 
-// Placement receives the limits on the targets that this node can scrape. collect.Placement documents its methods.
-type Placement interface {
-	SetMemory(sizes map[uint64]int64, capacity int64)
-	SetUnreachable(units []uint64)
-	AskWitnesses(ctx context.Context, path, query string) (bodies [][]byte, failed []string)
-}
-
 // targetSize is the memory that a target has needed in its last scrape.
 type targetSize struct {
 	bytes    int64
@@ -73,11 +66,11 @@ func (s *Scraper) reportSizes(ctx context.Context) {
 		sizes, capacity := s.memory.sizesByUnit(s.loops.Active())
 		if index := s.units.Load(); index != nil {
 			for _, j := range index.jobs {
-				if !j.overLimit && s.o.Cluster.Grant(j.id) != 0 {
+				if !j.overLimit && s.o.lease().Grant(j.id) != 0 {
 					sizes[j.id] = 0 // it has only dropped targets
 				}
 			}
 		}
-		s.o.Placement.SetMemory(sizes, capacity)
+		s.o.lease().SetMemory(sizes, capacity)
 	}
 }

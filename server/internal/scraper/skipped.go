@@ -227,6 +227,6 @@ func (s *Scraper) watchSkippedOfPeers(ctx context.Context) {
 }
 
 func (s *Scraper) pollSkippedOfPeers(ctx context.Context) {
-	lists, _, _ := callLocalSkipped.OnPeers(ctx, s.o.Cluster, httpjson.NoQuery{})
+	lists, _, _ := callLocalSkipped.OnPeers(ctx, s.o.lease(), httpjson.NoQuery{})
 	s.skips.ofPeers.Store(new(slices.Concat(lists...)))
 }

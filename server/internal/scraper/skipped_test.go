@@ -18,6 +18,8 @@ import (
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // grow scrapes a response that requires more memory than the target has.
@@ -87,7 +89,7 @@ func TestSkippedSuccessorEndsNoSeries(t *testing.T) {
 
 // pair is a cluster with one other node.
 type pair struct {
-	Cluster
+	topology.SoleLease
 	other *Scraper
 }
 
@@ -99,7 +101,7 @@ func (p pair) AskPeers(ctx context.Context, path, query string) ([][]byte, []str
 func TestSkippedTargetsOfOtherNodes(t *testing.T) {
 	other := newTermFixture(t, nil)
 	other.fail(newTarget("a"), scrapeloop.ErrPaused)
-	s := New(Options{Cluster: pair{other: other.scraper}})
+	s := New(Options{Node: topologytest.Node{Name: "n1", Lease: pair{other: other.scraper}}})
 	s.pollSkippedOfPeers(t.Context())
 	require.Equal(t, []labels.Labels{labels.FromStrings("instance", "a")}, s.SkippedTargets())
 

@@ -37,7 +37,7 @@ func (t *term) unmarkedSeries(s *seriesSearch) ([][]byte, error) {
 	o := &t.scraper.o
 	ctx, cancel := context.WithTimeout(t.ctx, inheritTimeout)
 	defer cancel()
-	from, to := slices.Min(s.scrapes), o.Now().Add(inheritWindow).UnixMilli() // a target's own timestamps can be ahead
+	from, to := slices.Min(s.scrapes), o.Node.Now().Add(inheritWindow).UnixMilli() // a target's own timestamps can be ahead
 	for _, metric := range f.Detached {
 		if err := lastSamples(ctx, o.Storage, f.detachedMatchers(metric), from, to, s.addDetached); err != nil {
 			return nil, err
@@ -154,7 +154,7 @@ func (t *term) removeFalseMarkers(target *scrapeloop.Target, b *model.Batch, las
 	upKey := o.StoredKey(model.AppendKey(nil, upSeries(targetLabels)))
 	if upKey != nil {
 		var err error
-		stored, _, err = lastScrape(t.ctx, o.Storage, model.KeyLabels(upKey), last-inheritWindow.Milliseconds(), o.Now().UnixMilli())
+		stored, _, err = lastScrape(t.ctx, o.Storage, model.KeyLabels(upKey), last-inheritWindow.Milliseconds(), o.Node.Now().UnixMilli())
 		if err != nil {
 			return err
 		}
@@ -187,7 +187,7 @@ func (t *term) removeContinued(b *model.Batch, target labels.Labels, last, due i
 		}
 		id := selector.String()
 		if _, ok := queried[id]; !ok {
-			queried[id] = lastSamples(ctx, o.Storage, matchersOf(selector), from, o.Now().UnixMilli(), func(ls labels.Labels, _ int64, _ float64) {
+			queried[id] = lastSamples(ctx, o.Storage, matchersOf(selector), from, o.Node.Now().UnixMilli(), func(ls labels.Labels, _ int64, _ float64) {
 				continued[string(model.AppendKey(nil, ls))] = true
 			})
 		}

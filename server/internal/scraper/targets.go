@@ -45,10 +45,7 @@ func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets,
 	if err != nil {
 		return nil, err
 	}
-	report.Warnings = report.Problems
-	if s.o.Cluster != nil {
-		report.Warnings = slices.Concat(report.Warnings, s.o.Cluster.ConfigWarnings())
-	}
+	report.Warnings = slices.Concat(report.Problems, s.o.ConfigWarnings())
 	for _, n := range s.Duplicates() {
 		report.Duplicates = append(report.Duplicates, n.Text)
 	}
@@ -72,7 +69,7 @@ func (s *Scraper) allTargets(ctx context.Context, q api.TargetQuery) (out target
 	if out, err = s.localTargets(ctx, q); err != nil || !q.Active && !q.Dropped {
 		return out, err
 	}
-	reports, failed, err := callLocalTargets.OnPeers(ctx, s.o.Cluster, q)
+	reports, failed, err := callLocalTargets.OnPeers(ctx, s.o.lease(), q)
 	for _, r := range reports {
 		out.Active = append(out.Active, r.Active...)
 		out.Dropped = append(out.Dropped, r.Dropped...)
@@ -85,7 +82,7 @@ func (s *Scraper) allTargets(ctx context.Context, q api.TargetQuery) (out target
 	for _, node := range failed {
 		out.Problems = append(out.Problems, fmt.Sprintf("Node %s did not report its targets, so they are missing.", node))
 	}
-	if index := s.units.Load(); s.o.Cluster != nil && q.Active && (index == nil && len(s.Pools()) > 0 || index != nil && out.Units < len(index.targets)) {
+	if index := s.units.Load(); s.o.inCluster() && q.Active && (index == nil && len(s.Pools()) > 0 || index != nil && out.Units < len(index.targets)) {
 		out.Problems = append(out.Problems, "Scraping is moving between nodes, so targets may be missing. Retry in a few seconds.")
 	}
 	order := func(x, y api.Target) int {
@@ -105,7 +102,7 @@ func (s *Scraper) allMetadata(ctx context.Context, q api.TargetMetadataQuery) ([
 	if err != nil || len(out) >= q.Limit {
 		return out, err
 	}
-	lists, failed, err := callLocalMetadata.OnPeers(ctx, s.o.Cluster, q)
+	lists, failed, err := callLocalMetadata.OnPeers(ctx, s.o.lease(), q)
 	if len(failed) > 0 {
 		return nil, fmt.Errorf("%w: node %s did not report its targets", model.ErrUnavailable, failed[0])
 	}
@@ -168,7 +165,7 @@ func (s *Scraper) describe(t *term, pool string, target *scrapeloop.Target, b *l
 	stored := target.Labels(b)
 	out := api.Target{
 		DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), stored, s.rulesOf(pool)), Labels: redactLabels(stored, stored, nil),
-		ScrapePool: pool, ScrapeURL: address, GlobalURL: address, Node: s.o.Node,
+		ScrapePool: pool, ScrapeURL: address, GlobalURL: address, Node: s.o.Node.NodeName(),
 		Health: string(target.Health()), LastScrape: target.LastScrape(), LastScrapeDuration: target.LastScrapeDuration().Seconds(),
 		ScrapeInterval: target.GetValue(commonmodel.ScrapeIntervalLabel), ScrapeTimeout: target.GetValue(commonmodel.ScrapeTimeoutLabel),
 	}

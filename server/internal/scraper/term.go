@@ -34,7 +34,7 @@ type term struct {
 	cancel  context.CancelFunc
 	watcher sync.WaitGroup
 	merger  merger
-	epoch   uint64 // see Cluster.Epoch
+	epoch   uint64 // see Lease.Epoch
 	// missingSince has the time at which discovery first lacked the unit of a saved target. Only the watcher uses it.
 	missingSince map[uint64]time.Time
 
@@ -52,7 +52,7 @@ type term struct {
 // while the target exists.
 type targetState struct {
 	list        scrapepage.List
-	unit, grant uint64  // see Cluster.Grant
+	unit, grant uint64  // see Lease.Grant
 	cost        float64 // samples per second of the last successful scrape
 	interval    time.Duration
 	lastScrape  time.Time
@@ -85,12 +85,12 @@ func newTerm(s *Scraper, epoch uint64) *term {
 func (t *term) watchRemovals() {
 	report := rate.Sometimes{Interval: 5 * time.Second}
 	for clock.Sleep(t.ctx, clock.Real{}, removalCheckInterval) {
-		if cluster := t.scraper.o.Cluster; cluster != nil {
-			report.Do(func() { cluster.SetCosts(t.costs()) })
+		if o := &t.scraper.o; o.inCluster() {
+			report.Do(func() { o.lease().SetCosts(t.costs()) })
 		}
-		t.markRemovedTargets(t.scraper.o.Now(), t.scraper.loops.Active)
-		t.markSavedTargets(t.scraper.o.Now())
-		t.checkpoint(t.scraper.o.Now())
+		t.markRemovedTargets(t.scraper.o.Node.Now(), t.scraper.loops.Active)
+		t.markSavedTargets(t.scraper.o.Node.Now())
+		t.checkpoint(t.scraper.o.Node.Now())
 	}
 }
 
@@ -211,7 +211,7 @@ func (t *term) stateOf(target *scrapeloop.Target, grant uint64, scraped int64) *
 	}
 	state := &targetState{unit: unitOf(target.Target), grant: grant, interval: target.Interval(), lastScrape: time.UnixMilli(scraped)}
 	_, restarted := t.scraper.savedFootprint(state.unit)
-	state.inherits = restarted || t.scraper.o.Cluster != nil
+	state.inherits = restarted || t.scraper.o.inCluster()
 	if grant != 0 { // Another node may have continued the series of earlier grants.
 		for earlier, s := range t.mu.targets {
 			if s.unit == state.unit && s.grant != grant && !s.writing {
@@ -296,7 +296,7 @@ func (t *term) markStale(target *scrapeloop.Target, state *targetState) (ok bool
 	defer b.Release()
 	t.mu.table.End(&state.list, due, b)
 	t.mu.Unlock()
-	if o := &t.scraper.o; o.Cluster != nil && o.Storage != nil {
+	if o := &t.scraper.o; o.inCluster() && o.Storage != nil {
 		if err := t.removeFalseMarkers(target, &b.Batch, last, due); err != nil {
 			return false
 		}

@@ -23,6 +23,8 @@ import (
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // termFixture drives a term without scrape loops, at times that the test chooses.
@@ -35,10 +37,27 @@ type termFixture struct {
 	pages   map[*scrapeloop.Target]*scrapepage.Page
 }
 
-func newTermFixture(t *testing.T, cluster Cluster) *termFixture {
+// nodeWith returns a cluster node that has a lease, or a standalone server if that is nil.
+func (f *termFixture) nodeWith(lease topology.Lease) topology.Node {
+	node := topologytest.Node{Lease: lease, OnNow: func() time.Time { return f.now }}
+	if lease != nil {
+		node.Name = "n1"
+	}
+	return node
+}
+
+// degradedNode lacks the shards of some series.
+type degradedNode struct {
+	topology.Node
+	unavailable func() func([]byte) bool
+}
+
+func (n degradedNode) UnavailableSeries() func([]byte) bool { return n.unavailable() }
+
+func newTermFixture(t *testing.T, cluster topology.Lease) *termFixture {
 	f := &termFixture{recorder: &recorder{samples: map[string][]chunks.Sample{}}, now: time.UnixMilli(1e6),
 		job: &config.ScrapeConfig{HonorTimestamps: true, HonorLabels: true}, pages: map[*scrapeloop.Target]*scrapepage.Page{}}
-	f.scraper = New(Options{Appender: f, DirectAppender: f.recorder, Storage: f.recorder, Cluster: cluster, Now: func() time.Time { return f.now }})
+	f.scraper = New(Options{Appender: f, DirectAppender: f.recorder, Storage: f.recorder, Node: f.nodeWith(cluster)})
 	f.term = newTerm(f.scraper, 1)
 	f.scraper.term.Store(f.term)
 	t.Cleanup(f.term.cancel)
@@ -230,9 +249,9 @@ func TestRepeatedSamplesAndExemplars(t *testing.T) {
 
 func TestUnavailableShardsAreOmitted(t *testing.T) {
 	f, target := newTermFixture(t, nil), newTarget("a")
-	f.scraper.o.Unavailable = func() func([]byte) bool {
+	f.scraper.o.Node = degradedNode{f.scraper.o.Node, func() func([]byte) bool {
 		return func(key []byte) bool { return string(model.KeyValue(key, "__name__")) == "lost" }
-	}
+	}}
 	require.Equal(t, []string{"m", "up"}, f.scrape(target, "m", "lost", "up"))
 	require.ErrorContains(t, f.term.storeError(target), "has no quorum")
 	require.EqualValues(t, 1, testutil.ToFloat64(f.scraper.metrics.unwritten))
@@ -285,13 +304,7 @@ func TestPendingMarkersAreBounded(t *testing.T) {
 }
 
 // deposed is a cluster in which this node has been replaced, but does not know it yet.
-type deposed struct{ Cluster }
-
-func (deposed) Epoch() uint64 { return 1 }
-
-func (deposed) Grant(uint64) uint64 { return 1 }
-
-func (deposed) Fence(uint64) (int64, bool) { return 0, true }
+type deposed struct{ topology.SoleLease }
 
 func (deposed) Confirm(context.Context, uint64, uint64) (bool, error) { return false, nil }
 
@@ -312,7 +325,7 @@ func TestDeposedNodeWritesNothing(t *testing.T) {
 	target := newTarget("a")
 	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}})
 	require.Equal(t, []string{"m", "up"}, f.scrape(target, "m", "up"))
-	f.scraper.o.Cluster = deposed{}
+	f.scraper.o.Node = f.nodeWith(deposed{})
 	require.Empty(t, f.scrape(target, "m", "up"))
 	require.Empty(t, f.scrape(target, "up"))
 	f.fail(newTarget("b"), errors.New("unreachable"))

@@ -63,7 +63,7 @@ func (tx *transaction) Commit(r *scrapepage.Result) {
 		s.skips.recordStored(tx.target)
 		return
 	}
-	if errors.Is(err, errMoved) && s.o.Cluster != nil && s.o.Cluster.Epoch() == 0 { // Without a quorum, no node takes over.
+	if errors.Is(err, errMoved) && s.o.inCluster() && s.o.lease().Epoch() == 0 { // Without a quorum, no node takes over.
 		err = fmt.Errorf("%w: its lease has expired", errUnconfirmed)
 	}
 	reason := storeSkipReason(err)
@@ -82,7 +82,7 @@ func (tx *transaction) store(r *scrapepage.Result) error {
 	bytes := r.WriteBytes()
 	merge := false
 	if bytes <= smallTarget {
-		merge = tx.term.awaitRound(tx.target.Interval(), s.o.Now().Sub(tx.start.time))
+		merge = tx.term.awaitRound(tx.target.Interval(), s.o.Node.Now().Sub(tx.start.time))
 	}
 	if err := tx.term.checkOrder(tx.target, tx.start, r.Time); err != nil {
 		return err

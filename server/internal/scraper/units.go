@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v2"
 
 	"github.com/strandline-db/strandline/server/internal/promconfig"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // The units that a cluster assigns to its nodes are:
@@ -35,7 +36,7 @@ func unitOf(t *scrape.Target) uint64 {
 // scheduleHost returns the name from which the times of the scrapes are derived. All nodes of a cluster scrape a target at
 // the same times, so that a move leaves no gap.
 func (s *Scraper) scheduleHost() string {
-	if s.o.Cluster != nil {
+	if s.o.inCluster() {
 		return "cluster"
 	}
 	host, _ := os.Hostname() // an empty name also works
@@ -67,21 +68,18 @@ type keptTarget struct {
 func (s *Scraper) offer(discovered map[string][]*targetgroup.Group, synchronized map[string]bool) {
 	index := newUnitIndex(s.config.Load(), discovered, s.units.Load())
 	s.units.Store(index)
-	sources, incomplete := index.sources(synchronized)
-	s.o.Cluster.OfferUnits(index.offers, sources, incomplete)
+	s.o.lease().Offer(index.offers, index.sources(synchronized))
 }
 
 // sources returns a source for each confined job, because Scraper.Synchronized does not wait for those that fail.
-func (index *unitIndex) sources(synchronized map[string]bool) (units map[uint64][]uint64, incomplete map[uint64]bool) {
-	units = map[uint64][]uint64{}
-	incomplete = map[uint64]bool{}
+func (index *unitIndex) sources(synchronized map[string]bool) map[uint64]topology.Source {
+	sources := map[uint64]topology.Source{}
 	for name, j := range index.jobs {
 		if index.config.IsConfined(name) {
-			units[j.id] = index.offeredUnits(j)
-			incomplete[j.id] = !synchronized[name]
+			sources[j.id] = topology.Source{Units: index.offeredUnits(j), Incomplete: !synchronized[name]}
 		}
 	}
-	return units, incomplete
+	return sources
 }
 
 // offeredUnits returns the sorted IDs of the offered units that have targets of a job.
@@ -165,7 +163,7 @@ func keptTargets(job *config.ScrapeConfig, jobVersion uint64, group *targetgroup
 func (s *Scraper) grantedTargets(index *unitIndex) map[string][]*targetgroup.Group {
 	granted := map[uint64]bool{}
 	for id := range index.offers {
-		if s.o.Cluster.Grant(id) != 0 {
+		if s.o.lease().Grant(id) != 0 {
 			granted[id] = true
 		}
 	}

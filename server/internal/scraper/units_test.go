@@ -15,15 +15,17 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/promconfig"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // granting is a cluster in which the test sets the grants of this node.
 type granting struct {
-	Cluster
+	topology.SoleLease
 	grants  map[uint64]uint64
 	removed bool // no node has the targets
 
-	after    int64 // see Cluster.Fence
+	after    int64 // see Lease.Fence
 	doubtful bool  // the lease has not been renewed recently
 	replaced bool  // the leader has granted the targets to another node
 	err      error // of Confirm
@@ -70,13 +72,10 @@ func TestConfinedJobsAreSources(t *testing.T) {
 		discovered[name] = c.Jobs[name].ServiceDiscoveryConfigs[0].(discovery.StaticConfig)
 	}
 	index := newUnitIndex(c, discovered, nil)
-	units, incomplete := index.sources(map[string]bool{"working": true})
-	working, failing := index.jobs["working"].id, index.jobs["failing"].id
-	require.Equal(t, map[uint64][]uint64{
-		working: {labels.StableHash(labels.FromStrings("instance", "a", "job", "working"))},
-		failing: {},
-	}, units)
-	require.Equal(t, map[uint64]bool{working: false, failing: true}, incomplete)
+	require.Equal(t, map[uint64]topology.Source{
+		index.jobs["working"].id: {Units: []uint64{labels.StableHash(labels.FromStrings("instance", "a", "job", "working"))}},
+		index.jobs["failing"].id: {Units: []uint64{}, Incomplete: true},
+	}, index.sources(map[string]bool{"working": true}))
 }
 
 func TestEachTargetIsInOneUnit(t *testing.T) {
@@ -86,7 +85,7 @@ func TestEachTargetIsInOneUnit(t *testing.T) {
 		var got []string
 		for id := range index.offers {
 			var addresses []any
-			for _, target := range New(Options{Cluster: &granting{grants: map[uint64]uint64{id: 1}}}).grantedTargets(index)["j"][0].Targets {
+			for _, target := range New(Options{Node: topologytest.Node{Name: "n1", Lease: &granting{grants: map[uint64]uint64{id: 1}}}}).grantedTargets(index)["j"][0].Targets {
 				addresses = append(addresses, target["__address__"])
 			}
 			line := fmt.Sprintln(addresses...)
@@ -205,5 +204,5 @@ load 100s
 }
 
 func TestScrapeTimesDoNotDependOnHost(t *testing.T) {
-	require.Equal(t, "cluster", New(Options{Cluster: &granting{}}).scheduleHost(), "as in earlier releases")
+	require.Equal(t, "cluster", New(Options{Node: topologytest.Node{Name: "n1", Lease: &granting{}}}).scheduleHost(), "as in earlier releases")
 }

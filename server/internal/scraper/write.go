@@ -25,7 +25,7 @@ const (
 // write is a batch of a target.
 type write struct {
 	batch       *model.Batch
-	unit, grant uint64 // see Cluster.Grant
+	unit, grant uint64 // see Lease.Grant
 	// reportsAbsence means that the batch has stale markers or an up sample of 0. Each attempt then needs a confirmation that
 	// no other node has taken over, because that node may have scraped the target successfully meanwhile.
 	reportsAbsence bool
@@ -74,7 +74,7 @@ func (t *term) write(w write) (model.AppendResult, error) {
 		if err != nil && t.ctx.Err() != nil {
 			return res, errMoved
 		}
-		if !isTemporary(err) || w.deadline.Sub(t.scraper.o.Now()) < retryDelay {
+		if !isTemporary(err) || w.deadline.Sub(t.scraper.o.Node.Now()) < retryDelay {
 			return res, err
 		}
 		clock.Sleep(t.ctx, clock.Real{}, retryDelay)
@@ -92,8 +92,8 @@ func (t *term) attempt(w write) (model.AppendResult, error) {
 	if err := t.ctx.Err(); err != nil {
 		return model.AppendResult{}, err
 	}
-	if w.reportsAbsence && o.Cluster != nil {
-		confirmed, err := o.Cluster.Confirm(t.ctx, w.unit, w.grant)
+	if w.reportsAbsence && o.inCluster() {
+		confirmed, err := o.lease().Confirm(t.ctx, w.unit, w.grant)
 		if err != nil {
 			return model.AppendResult{}, fmt.Errorf("%w: %w", errUnconfirmed, err)
 		}
@@ -102,9 +102,9 @@ func (t *term) attempt(w write) (model.AppendResult, error) {
 		}
 	}
 	if w.relabeled {
-		return ingest.PartialAppender{Next: o.DirectAppender, Unavailable: o.Unavailable}.Append(t.ctx, w.batch)
+		return ingest.PartialAppender{Next: o.DirectAppender, Unavailable: o.Node.UnavailableSeries}.Append(t.ctx, w.batch)
 	}
-	to := ingest.PartialAppender{Next: o.Appender, Unavailable: o.Unavailable, StoredKey: o.StoredKey}
+	to := ingest.PartialAppender{Next: o.Appender, Unavailable: o.Node.UnavailableSeries, StoredKey: o.StoredKey}
 	if w.reserve != nil {
 		return to.Append(model.WithReserve(t.ctx, *w.reserve), w.batch)
 	}

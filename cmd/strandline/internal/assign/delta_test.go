@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // smallMessage is a size that only messages without complete lists stay below.
@@ -22,9 +24,9 @@ func (n *network) offerTargets(first, last uint64) {
 	for id := first; id <= last; id++ {
 		versions[id] = 1
 	}
-	sources := map[uint64]Source{7: {Units: slices.Sorted(maps.Keys(versions))}}
+	sources := map[uint64]topology.Source{7: {Units: slices.Sorted(maps.Keys(versions))}}
 	for name := range n.members {
-		n.work(name).OfferWithSources(versions, sources)
+		n.work(name).Offer(versions, sources)
 	}
 }
 
@@ -143,7 +145,7 @@ func TestDeltasReproduceLists(t *testing.T) {
 
 func TestInvalidDeltaCausesResynchronization(t *testing.T) {
 	m := New(Options{Cluster: endpoint{&network{}, "n1"}})
-	m.Work(Targets).Offer(offers(1))
+	m.Work(Targets).Offer(offers(1), nil)
 	p := &peer{}
 	p.receive(response{report: m.report(reportQuery{})}, noKnownList)
 	require.Equal(t, m.shares(), p.shares)
@@ -151,7 +153,7 @@ func TestInvalidDeltaCausesResynchronization(t *testing.T) {
 	before := p.shares
 	changed := offers(1)
 	changed[0] = 2
-	m.Work(Targets).Offer(changed)
+	m.Work(Targets).Offer(changed, nil)
 	r := m.report(reportQuery{Bases: digestsOf(p.shares)})
 	p.receive(response{report: r}, noKnownList) // with an empty base
 	require.True(t, p.resync)
@@ -165,7 +167,7 @@ func TestInvalidDeltaCausesResynchronization(t *testing.T) {
 
 func FuzzReport(f *testing.F) {
 	m := New(Options{Cluster: endpoint{&network{}, "n1"}})
-	m.Work(Targets).OfferWithSources(offers(1), map[uint64]Source{7: {Units: []uint64{1}, Incomplete: true}})
+	m.Work(Targets).Offer(offers(1), map[uint64]topology.Source{7: {Units: []uint64{1}, Incomplete: true}})
 	valid, err := json.Marshal(m.report(reportQuery{}))
 	require.NoError(f, err)
 	f.Add(valid)

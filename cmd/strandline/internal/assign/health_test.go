@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // ruleGroups returns the number of rule groups that each node runs.
@@ -26,7 +28,7 @@ func (n *network) ruleGroups() string {
 
 func (n *network) offerRuleGroups() {
 	for _, m := range n.members {
-		m.Work(RuleGroups).Offer(offers(1))
+		m.Work(RuleGroups).Offer(offers(1), nil)
 	}
 }
 
@@ -49,7 +51,7 @@ func TestWorkGoesToLowestPenalty(t *testing.T) {
 		n.after(time.Minute, "10 10 10")
 
 		n.penalize("n1", 0, 0)
-		n.work("n1").Offer(nil)
+		n.work("n1").Offer(nil, nil)
 		n.after(2*time.Second, "0 15 15") // the healthy node cannot run them
 	})
 }
@@ -99,9 +101,9 @@ func TestIncompleteSourceIsNoEvidence(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		all := offers(1)
 		all[stray] = 1
-		n.work("n3").OfferWithSources(all, map[uint64]Source{source: {Units: units}})
+		n.work("n3").Offer(all, map[uint64]topology.Source{source: {Units: units}})
 		for _, name := range []string{"n1", "n2"} { // the leader and a majority
-			n.work(name).OfferWithSources(others, map[uint64]Source{source: {Incomplete: true}})
+			n.work(name).Offer(others, map[uint64]topology.Source{source: {Incomplete: true}})
 		}
 		time.Sleep(time.Minute)
 		for _, id := range units {
@@ -110,7 +112,7 @@ func TestIncompleteSourceIsNoEvidence(t *testing.T) {
 		require.Zero(t, n.work("n3").Grant(stray), "the majority must still outvote a unit of another source")
 
 		for _, name := range []string{"n1", "n2"} {
-			n.work(name).OfferWithSources(others, map[uint64]Source{source: {}})
+			n.work(name).Offer(others, map[uint64]topology.Source{source: {}})
 		}
 		time.Sleep(2 * time.Second)
 		for _, id := range units {
@@ -125,7 +127,7 @@ func TestUnsynchronizedNodesAreNoEvidence(t *testing.T) {
 		for _, name := range []string{"n1", "n2"} { // the leader and a majority
 			n.set(name, "unsynchronized")
 			time.Sleep(checkInterval)
-			n.work(name).Offer(nil)
+			n.work(name).Offer(nil, nil)
 		}
 		n.after(time.Minute, "0 0 30")
 		require.Equal(t, grant, n.work("n3").Grant(id))
@@ -142,7 +144,7 @@ func TestUnsynchronizedNodesAreNoEvidence(t *testing.T) {
 
 		n.set("n3", "unsynchronized") // another provider never synchronizes
 		n.after(time.Second, "0 0 30")
-		n.work("n3").Offer(nil)
+		n.work("n3").Offer(nil, nil)
 		time.Sleep(time.Second)
 		gone, err := n.work("n3").Confirm(t.Context(), id, grant)
 		require.NoError(t, err)

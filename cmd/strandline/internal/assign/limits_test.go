@@ -33,7 +33,7 @@ func (n *network) measureNodes(capacity int64, names ...string) {
 func TestRollingChangeStaysWithinCapacity(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		n.measure(2000)
-		n.work("n3").Offer(offers(2))
+		n.work("n3").Offer(offers(2), nil)
 		n.after(time.Second, "15 15 0")
 		n.measure(2000)
 
@@ -41,7 +41,7 @@ func TestRollingChangeStaysWithinCapacity(t *testing.T) {
 		time.Sleep(2 * minLease)
 		n.after(0, "20 0 10")
 
-		n.work("n2").Offer(offers(2))
+		n.work("n2").Offer(offers(2), nil)
 		n.set("n2", "")
 		n.after(time.Minute, "0 15 15")
 	})

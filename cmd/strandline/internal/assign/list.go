@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // entry is an element of a list.
@@ -107,7 +109,7 @@ const (
 type share [listsPerShare]list
 
 // newShare converts the state of a node to lists. settings is the argument of Member.SetSettings.
-func newShare(offers map[uint64]uint64, settings uint64, costs map[uint64]float64, sources map[uint64]Source) (s share) {
+func newShare(offers map[uint64]uint64, settings uint64, costs map[uint64]float64, sources map[uint64]topology.Source) (s share) {
 	var unsorted [listsPerShare]entries
 	for id, version := range offers {
 		unsorted[offerList] = append(unsorted[offerList], entry{id, version ^ settings})

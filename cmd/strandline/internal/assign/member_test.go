@@ -59,7 +59,7 @@ func startNetwork(t *testing.T) *network {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n.members[name] = New(Options{Cluster: endpoint{n, name}, Node: name})
 		n.members[name].decide = n.decide
-		n.work(name).Offer(offers(1))
+		n.work(name).Offer(offers(1), nil)
 	}
 	var wg sync.WaitGroup
 	for name, m := range n.members {
@@ -308,11 +308,11 @@ func TestConfirm(t *testing.T) {
 
 		without := offers(1)
 		delete(without, id)
-		n.work("n2").Offer(without)
+		n.work("n2").Offer(without, nil)
 		require.Equal(t, fmt.Sprint(false, errUndecided), confirm("n2"))
 		time.Sleep(time.Second)
 		require.Equal(t, "false <nil>", confirm("n2"), "the other nodes still have the unit")
-		n.work("n1").Offer(without)
+		n.work("n1").Offer(without, nil)
 		time.Sleep(time.Second)
 		require.Equal(t, "true <nil>", confirm("n2"))
 		require.Zero(t, n.work("n3").Grant(id))
@@ -321,8 +321,8 @@ func TestConfirm(t *testing.T) {
 
 func TestOneNodeHasAnotherConfiguration(t *testing.T) {
 	for _, change := range []func(*Member){
-		func(m *Member) { m.Work(Targets).Offer(nil) },
-		func(m *Member) { m.Work(Targets).Offer(offers(2)) },
+		func(m *Member) { m.Work(Targets).Offer(nil, nil) },
+		func(m *Member) { m.Work(Targets).Offer(offers(2), nil) },
 		func(m *Member) { m.SetSettings(2) },
 	} {
 		for name, want := range map[string]string{"n1": "0 15 15", "n3": "15 15 0"} {
@@ -353,7 +353,7 @@ func TestLeave(t *testing.T) {
 func TestDelayedGrantIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New(Options{Cluster: endpoint{&network{}, "n1"}})
-		m.Work(Targets).Offer(offers(1))
+		m.Work(Targets).Offer(offers(1), nil)
 		start := func(r report, version uint64) uint64 {
 			m.apply(grant{Token: r.Token, Start: [kinds]map[uint64]uint64{Targets: {0: version}}})
 			return m.Work(Targets).Grant(0)
@@ -391,15 +391,15 @@ func TestSubscriptionsFollowTheLeader(t *testing.T) {
 			time.Sleep(2 * checkInterval)
 			require.Len(t, n1.Changed(), 1, "notifications of n1 after the election of %s", leader)
 		}
-		first := n1.Grant()
+		first := n1.Grant(0)
 		require.NotZero(t, first, "grant of the leader")
-		require.Zero(t, n2.Grant(), "grant of a follower")
+		require.Zero(t, n2.Grant(0), "grant of a follower")
 
 		elect("n1")
-		require.NotContains(t, []uint64{0, first}, n1.Grant(), "grant in the next term of the same leader")
+		require.NotContains(t, []uint64{0, first}, n1.Grant(0), "grant in the next term of the same leader")
 
 		elect("n2")
-		require.Zero(t, n1.Grant(), "grant of the deposed leader")
-		require.NotZero(t, n2.Grant(), "grant of the new leader")
+		require.Zero(t, n1.Grant(0), "grant of the deposed leader")
+		require.NotZero(t, n2.Grant(0), "grant of the new leader")
 	})
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // replan returns the plan for n equal nodes that run the previous plan and report the given costs.
@@ -150,8 +152,8 @@ func TestElection(t *testing.T) {
 
 // A unit can have targets of several jobs, so the version of a node with an incomplete source may lack some.
 func TestVersionOfCompleteSourceWins(t *testing.T) {
-	partial := newShare(map[uint64]uint64{7: 1}, 0, nil, map[uint64]Source{9: {Incomplete: true}})
-	complete := newShare(map[uint64]uint64{7: 2}, 0, nil, map[uint64]Source{9: {Units: []uint64{7}}})
+	partial := newShare(map[uint64]uint64{7: 1}, 0, nil, map[uint64]topology.Source{9: {Incomplete: true}})
+	complete := newShare(map[uint64]uint64{7: 2}, 0, nil, map[uint64]topology.Source{9: {Units: []uint64{7}}})
 	nodes := []*node{{name: "n1", share: partial}, {name: "n2", share: partial}, {name: "n3", share: complete}}
 	require.Equal(t, map[uint64]unit{7: {owner: "n3", version: 2}}, plan(nodes, "n1", nil))
 }

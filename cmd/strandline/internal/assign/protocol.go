@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // The calls between nodes; see FORMAT.md.
@@ -55,15 +56,8 @@ type nodeState struct {
 	LeaseAge       time.Duration // the time since its lease was renewed
 }
 
-// Source is a part of discovery that can fail without making the node unsynchronized, such as the job of one team.
-// Its ID is the same on all nodes.
-type Source struct {
-	Units      []uint64 // the offered units that it has discovered, sorted
-	Incomplete bool     // it has not synchronized on this node
-}
-
-func (s Source) equal(other Source) bool {
-	return s.Incomplete == other.Incomplete && slices.Equal(s.Units, other.Units)
+func equalSources(a, b topology.Source) bool {
+	return a.Incomplete == b.Incomplete && slices.Equal(a.Units, b.Units)
 }
 
 // grant changes the units of a node, and renews its lease from the time of its latest report. A grant

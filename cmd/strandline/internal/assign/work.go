@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 	witnesses = 2
 )
 
-// Work is this node's view of the units of one kind, for the component that runs them.
+// Work is this node's view of the units of one kind. It implements topology.Lease, for the component that runs them.
 type Work struct {
 	m       *Member
 	kind    Kind
@@ -25,7 +26,7 @@ type Work struct {
 
 	// These are guarded by m.mu. The keys are the IDs of units.
 	offers  map[uint64]uint64
-	sources map[uint64]Source // by their own IDs
+	sources map[uint64]topology.Source // by their own IDs
 	grants  map[uint64]holding
 	memory  memory
 
@@ -46,15 +47,12 @@ type holding struct {
 	reportedCost float64 // cost when the leader last requested it
 }
 
-// Offer replaces the versions of the units that this node can run. A unit whose version changes loses
-// its grant, because the other nodes may outvote the new version.
-func (w *Work) Offer(versions map[uint64]uint64) { w.OfferWithSources(versions, nil) }
-
-// OfferWithSources is Offer, and also replaces the sources. A unit can belong to any number of them.
-func (w *Work) OfferWithSources(versions map[uint64]uint64, sources map[uint64]Source) {
+// Offer implements topology.Lease. A unit whose version changes loses its grant, because the other nodes may outvote the
+// new version.
+func (w *Work) Offer(versions map[uint64]uint64, sources map[uint64]topology.Source) {
 	w.m.lock()
 	defer w.m.mu.Unlock()
-	if !maps.Equal(w.offers, versions) || !maps.EqualFunc(w.sources, sources, Source.equal) {
+	if !maps.Equal(w.offers, versions) || !maps.EqualFunc(w.sources, sources, equalSources) {
 		maps.DeleteFunc(w.grants, func(id uint64, _ holding) bool {
 			version, ok := versions[id]
 			return !ok || version != w.offers[id]

@@ -24,6 +24,7 @@ import (
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // needsNoPerson has the only conditions that may lack an alert, with the reason.
@@ -250,15 +251,15 @@ func startServer(t *testing.T, isStandby bool, only ...*Condition) *server {
 	}
 	standbyRules := groups[len(groups)-1].Rules
 	m, err := rules.New(&rules.Options{
-		Query:      func(context.Context, string, time.Time) (promql.Vector, error) { return nil, nil },
-		Queryable:  storage.QueryableFunc(func(int64, int64) (storage.Querier, error) { return storage.NoopQuerier(), nil }),
-		Appender:   s,
-		Notifier:   s,
-		Leadership: s,
-		Gatherer:   s.registry,
-		Target:     labels.FromStrings("job", "strandline", "instance", "a", "node", "n1"),
+		Query:     func(context.Context, string, time.Time) (promql.Vector, error) { return nil, nil },
+		Queryable: storage.QueryableFunc(func(int64, int64) (storage.Querier, error) { return storage.NoopQuerier(), nil }),
+		Appender:  s,
+		Notifier:  s,
+		Node:      topologytest.Node{Role: s},
+		Gatherer:  s.registry,
+		Target:    labels.FromStrings("job", "strandline", "instance", "a", "node", "n1"),
 		StandbyRules: func() []rules.Spec {
-			if s.Leads() {
+			if s.Active() {
 				return nil
 			}
 			return standbyRules
@@ -270,8 +271,9 @@ func startServer(t *testing.T, isStandby bool, only ...*Condition) *server {
 	return s
 }
 
-func (s *server) Leads() bool              { return !s.isStandby.Load() }
-func (s *server) Changed() <-chan struct{} { return s.changed }
+func (s *server) Active() bool                 { return !s.isStandby.Load() }
+func (s *server) CheckWrite() error            { return nil }
+func (s *server) WatchActive() <-chan struct{} { return s.changed }
 
 func (s *server) Append(context.Context, *model.Batch) (model.AppendResult, error) {
 	s.appends.Add(1)

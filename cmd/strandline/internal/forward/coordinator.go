@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -97,7 +98,7 @@ func (c *coordinator) load() map[int]record {
 // supervise ends the workers of the shards that another node has claimed or should claim.
 func (c *coordinator) supervise(records map[int]record) {
 	var failure error
-	if c.o.Node != "" {
+	if topology.InCluster(c.o.Node) {
 		failure = c.takeLastingFailure(c.o.ticks(patienceTicks))
 	}
 	for i, s := range c.shards {
@@ -132,7 +133,7 @@ func (c *coordinator) save(ctx context.Context, records map[int]record) error {
 		}
 		r := records[i]
 		r.cursor = s.worker.checkpoint()
-		r.Saved = c.o.Now().UnixMilli()
+		r.Saved = c.o.Node.Now().UnixMilli()
 		r.Oldest = new(s.worker.oldestUndelivered())
 		if _, progressed := s.worker.progress(); progressed {
 			r.Error = ""
@@ -172,7 +173,7 @@ func (c *coordinator) release(s *shardState) {
 		return
 	}
 	pause := saveTicks
-	if c.o.Node != "" {
+	if topology.InCluster(c.o.Node) {
 		pause = pauseTicks
 	}
 	s.retryAt = time.Now().Add(c.o.ticks(pause))
@@ -183,7 +184,7 @@ func (c *coordinator) release(s *shardState) {
 
 // publish updates the lag, and the positions of the shards that can make progress.
 func (c *coordinator) publish(records map[int]record) {
-	now := c.o.Now().UnixMilli()
+	now := c.o.Node.Now().UnixMilli()
 	slowest := int64(math.MaxInt64)
 	lag := lagStatus{since: now, gaps: gapsOf(records)}
 	var positions []position
@@ -258,7 +259,7 @@ func (c *coordinator) claim(ctx context.Context, records map[int]record) error {
 		}
 		for child := max(start.Split, layout.Base); child < tail.LastSplit(); child++ {
 			if layout.Parent(child) == i && !records[child].exists() {
-				inherited := record{cursor: start, Saved: c.o.Now().UnixMilli(), Start: r.Start}
+				inherited := record{cursor: start, Saved: c.o.Node.Now().UnixMilli(), Start: r.Start}
 				inherited.Split = child + 1
 				putRecord(&change, c.prefix, child, inherited)
 			}
@@ -266,7 +267,7 @@ func (c *coordinator) claim(ctx context.Context, records map[int]record) error {
 		start.Split = tail.LastSplit()
 		r.cursor = start
 		r.Owner = c.o.owner()
-		r.Saved = c.o.Now().UnixMilli()
+		r.Saved = c.o.Node.Now().UnixMilli()
 		putRecord(&change, c.prefix, i, r)
 		tails[i] = tail
 		cursors[i] = start

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // strictReceiver supports only 1.0, and discards a whole request for one old sample, as Prometheus 2 does.
@@ -88,7 +89,7 @@ func newRepairFixture(t *testing.T, status int, reason string) *repairFixture {
 	now := time.Now()
 	f.now = now.UnixMilli()
 	f.forwarder = f.start(Options{
-		Now:      func() time.Time { return now },
+		Node:     topologytest.Node{OnNow: func() time.Time { return now }},
 		Recorded: func() map[string]bool { return map[string]bool{"fast": true, "slow": true} },
 	}, f.url)
 	f.metrics = f.forwarder.metrics.of(f.name)

@@ -16,7 +16,7 @@ func (t *transmission) deferDeleted(ctx context.Context) error {
 	if !t.d.isPeer() {
 		return nil
 	}
-	if t.d.o.Sync(ctx) != nil {
+	if t.d.o.syncRecords(ctx) != nil {
 		return errRoleUnconfirmed
 	}
 	deletions, err := t.d.o.QueuedDeletions()

@@ -122,7 +122,7 @@ func startDestination(o *Options, e Endpoint, external labels.Labels, memoryByte
 
 	ctx, cancel := context.WithCancel(context.Background())
 	d.cancel = cancel
-	c := &coordinator{destination: d, started: o.Now(), firstIndexes: firstIndexes, shards: map[int]*shardState{}}
+	c := &coordinator{destination: d, started: o.Node.Now(), firstIndexes: firstIndexes, shards: map[int]*shardState{}}
 	d.running.Go(func() { c.run(ctx) })
 	if e.Config.MetadataConfig.Send {
 		d.running.Go(func() { d.sendMetadata(ctx) })
@@ -273,7 +273,7 @@ func (d *destination) countRejected(samples int, reason string) {
 
 // noteRejection records a rejection, and reports whether to log it.
 func (d *destination) noteRejection(reason string) bool {
-	now := d.o.Now()
+	now := d.o.Node.Now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.rejection = reason

@@ -85,7 +85,7 @@ func (d *destination) countExpired(r model.TimeRange) {
 
 // noteExpiry records an expired range, and reports whether to log it.
 func (d *destination) noteExpiry(span string) bool {
-	now := d.o.Now()
+	now := d.o.Node.Now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.expiry = span

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -65,7 +66,7 @@ func (f *Forwarder) Apply(endpoints []Endpoint, external labels.Labels) {
 	if len(kept) < len(endpoints) {
 		firstIndexes = logEnds(f.o.Shards, !f.configured)
 	}
-	if !f.configured && f.o.Node == "" {
+	if !f.configured && !topology.InCluster(f.o.Node) {
 		if err := rewindToLogEnds(&f.o); err != nil {
 			f.o.Logger.Warn("failed to save the remote write cursors after the WAL was shortened; late samples may not be forwarded", "err", err)
 		}
@@ -121,7 +122,7 @@ func (f *Forwarder) unusedRecords() *model.RecordChange {
 		if !strings.HasPrefix(rest, cursorInfix) {
 			continue
 		}
-		if r := decodeRecord(stored); r.err != nil || f.o.Now().Sub(time.UnixMilli(r.Saved)) < keepUnused {
+		if r := decodeRecord(stored); r.err != nil || f.o.Node.Now().Sub(time.UnixMilli(r.Saved)) < keepUnused {
 			inUse[prefix] = true
 		}
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 const testSeries = 20
@@ -297,13 +298,13 @@ func TestAnotherReplicaContinues(t *testing.T) {
 			unreachable := newTestReceiver(t)
 			unreachable.status.Store(http.StatusBadGateway)
 			store := &crashableStore{Store: f.db}
-			leader := f.start(Options{Node: "n1", Shards: testNode{f.db.Tails(), true}, Store: store}, unreachable.url)
+			leader := f.start(Options{Node: topologytest.Node{Name: "n1"}, Shards: testNode{f.db.Tails(), true}, Store: store}, unreachable.url)
 			f.write(time.Now(), ago(time.Hour))
 			if failure == "crash" {
 				store.crashed.Store(true)
 				leader.Close()
 			}
-			f.start(Options{Node: "n2", Shards: testNode{f.db.Tails(), false}}, f.receiver.url)
+			f.start(Options{Node: topologytest.Node{Name: "n2"}, Shards: testNode{f.db.Tails(), false}}, f.receiver.url)
 			f.awaitDelivery()
 		})
 	}
@@ -312,7 +313,7 @@ func TestAnotherReplicaContinues(t *testing.T) {
 func TestShardWaitsForTheSlowestOne(t *testing.T) {
 	f := newFixture(t)
 	now := time.Now().UnixMilli()
-	d := &destination{o: &Options{Now: time.Now, tick: time.Second}}
+	d := &destination{o: &Options{Node: topologytest.Node{OnNow: time.Now}, tick: time.Second}}
 	d.o.ensureDefaults()
 	d.slowest.Store(now - 2*maxSkew)
 	w := &worker{d: d, tail: f.db.Tails().Open(0, 1<<10)}
@@ -340,7 +341,7 @@ func TestUnusedCursorsAreRemoved(t *testing.T) {
 	f.start(Options{}, f.receiver.url).Close()
 	require.Empty(t, New(Options{Store: f.db}).unusedRecords().Changes)
 	later := func() time.Time { return time.Now().Add(keepUnused + time.Minute) }
-	require.Len(t, New(Options{Store: f.db, Now: later}).unusedRecords().Changes, 2)
+	require.Len(t, New(Options{Store: f.db, Node: topologytest.Node{OnNow: later}}).unusedRecords().Changes, 2)
 }
 
 func TestLoopGuard(t *testing.T) {

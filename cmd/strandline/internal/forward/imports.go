@@ -29,7 +29,7 @@ type ImportLimit struct {
 
 // ImportLimit returns the limit of the saved cursors, which also holds after a crash or a failover.
 func (f *Forwarder) ImportLimit() ImportLimit {
-	limit := ImportLimit{Now: f.o.Now().UnixMilli()}
+	limit := ImportLimit{Now: f.o.Node.Now().UnixMilli()}
 	since := limit.Now
 	for _, d := range *f.destinations.Load() {
 		if d.getsImports() {
@@ -72,7 +72,7 @@ func (d *destination) withheldRanges(ctx context.Context, since int64) ([]model.
 	if d.sendsImports || d.isStrandline.Load() {
 		return nil, nil
 	}
-	if err := d.o.Sync(ctx); err != nil {
+	if err := d.o.syncRecords(ctx); err != nil {
 		return nil, err
 	}
 	ranges := rangesUpTo(d.o.Shards.Imported(), since-liveAge-1)
@@ -124,7 +124,7 @@ func (d *destination) noteWithheld(c cursor, times model.TimeRange) cursor {
 	d.importWarning.Do(func() {
 		d.log.Warn("imported history is not forwarded to another kind of system; send it with strandline copy, or add the header " + headerSendImports)
 	})
-	now := d.o.Now()
+	now := d.o.Node.Now()
 	c.Withheld = joinRanges(slices.Concat(c.recentlyWithheld(now), []model.TimeRange{times}))
 	c.WithheldAt = now.UnixMilli()
 	return c
@@ -141,7 +141,7 @@ func (c cursor) recentlyWithheld(now time.Time) []model.TimeRange {
 // withRequestedImports turns the withheld ranges of a cursor into gaps if the destination now requests imports.
 func (d *destination) withRequestedImports(c cursor) cursor {
 	if d.sendsImports {
-		c = c.withGaps(c.recentlyWithheld(d.o.Now()))
+		c = c.withGaps(c.recentlyWithheld(d.o.Node.Now()))
 		c.Withheld = nil
 	}
 	return c

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/recordtable"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // Shards is the part of engine.Tails that a Forwarder uses. Its methods are called concurrently.
@@ -50,23 +51,21 @@ type Endpoint struct {
 type Options struct {
 	Shards       Shards
 	Store        Store
-	Node         string        // name of this node; "" in standalone mode
+	Node         topology.Node // default: a standalone server
 	Guard        *LoopGuard    // of the write endpoint; Forwarder.Apply configures it
 	ReplicaLabel string        // distinguishes the senders of an HA pair
 	OwnTarget    labels.Labels // of the server's own metrics; empty if it does not store them
 	UserAgent    string
-	MemoryBytes  int64            // for the buffers and caches of all destinations; default: 128 MiB
-	Budget       *budget.Budget   // for reads from storage; default: no limit
-	Now          func() time.Time // must agree with the other nodes; default: time.Now
+	MemoryBytes  int64          // for the buffers and caches of all destinations; default: 128 MiB
+	Budget       *budget.Budget // for reads from storage; default: no limit
 	Logger       *slog.Logger
 	Registerer   prometheus.Registerer
 	// Dial connects to the receivers. Default: the host's network.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Sync waits until Store and Role reflect all earlier changes of records. SyncShards waits until this node's
-	// replicas have all earlier writes. Default: they always do.
-	Sync, SyncShards func(context.Context) error
 	// Role is called concurrently, and must not block. Default: the zero Role.
 	Role func() Role
+	// RefreshRole makes Role reflect the records that Store has now. It is called concurrently. Default: Role always does.
+	RefreshRole func()
 	// PeerDelivered returns the last result of ReadDelivered on the former primary. It is required with Role.
 	PeerDelivered func() Delivered
 	// QueuedDeletions returns each deletion from before it begins until the peer has applied it. Default: none.
@@ -101,14 +100,8 @@ func (o *Options) ensureDefaults() {
 	if o.Guard == nil {
 		o.Guard = new(LoopGuard)
 	}
-	if o.Now == nil {
-		o.Now = time.Now
-	}
-	if o.Sync == nil {
-		o.Sync = func(context.Context) error { return nil }
-	}
-	if o.SyncShards == nil {
-		o.SyncShards = func(context.Context) error { return nil }
+	if o.Node == nil {
+		o.Node = topology.Standalone{}
 	}
 	if o.Role == nil {
 		o.Role = func() Role { return Role{} }
@@ -119,7 +112,7 @@ func (o *Options) ensureDefaults() {
 	if o.Recorded == nil {
 		o.Recorded = func() map[string]bool { return nil }
 	}
-	o.created = o.Now()
+	o.created = o.Node.Now()
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -128,7 +121,7 @@ func (o *Options) ensureDefaults() {
 func (o *Options) ticks(n int) time.Duration { return time.Duration(n) * o.tick }
 
 // owner returns the name of this node in records. It is never empty.
-func (o *Options) owner() string { return cmp.Or(o.Node, "(standalone)") }
+func (o *Options) owner() string { return cmp.Or(o.Node.NodeName(), "(standalone)") }
 
 // setValue writes a record, or deletes it if value is empty.
 func setValue(ctx context.Context, store model.RecordStore, table recordtable.Table[string], key, value string) error {
@@ -146,4 +139,22 @@ func changeRecords(ctx context.Context, store model.RecordStore, c *model.Record
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	return store.ChangeRecords(ctx, c)
+}
+
+// syncRecords waits until Store and Role reflect all earlier changes of records.
+func (o *Options) syncRecords(ctx context.Context) error {
+	if err := o.Node.SyncMetadata(ctx); err != nil {
+		return err
+	}
+
+	if o.RefreshRole != nil {
+		o.RefreshRole()
+	}
+	return nil
+}
+
+// syncShards waits until this node's replicas have all earlier writes.
+func (o *Options) syncShards(ctx context.Context) error {
+	_, _, err := o.Node.Sync(ctx, topology.Freshness{Level: topology.Linearizable, Held: true})
+	return err
 }

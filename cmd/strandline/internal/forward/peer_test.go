@@ -21,6 +21,8 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // peerEndpoint returns a peer that adds its samples to those of the fixture's receiver.
@@ -60,12 +62,12 @@ func TestPeerGetsSamplesOfInterruptedSteps(t *testing.T) {
 	var failures atomic.Int32
 	forwarder := f.newForwarder(Options{
 		Role: func() Role { return Role{Peer: "peer"} },
-		Sync: func(context.Context) error {
+		Node: topologytest.Node{OnSyncMetadata: func(context.Context) error {
 			if failures.Add(-1) >= 0 {
 				return model.ErrUnavailable
 			}
 			return nil
-		},
+		}},
 	})
 	forwarder.Apply([]Endpoint{endpoint}, labels.EmptyLabels())
 	start := time.Now().Add(-time.Hour)
@@ -99,13 +101,13 @@ func TestPeerGetsNothingFromALaggingReplica(t *testing.T) {
 			var isCurrent atomic.Bool
 			f.newForwarder(Options{
 				Role: func() Role { return role },
-				SyncShards: func(context.Context) error {
+				Node: topologytest.Node{OnSync: func(context.Context, topology.Freshness) error {
 					attempts.Add(1)
 					if !isCurrent.Load() {
 						return model.ErrUnavailable
 					}
 					return nil
-				},
+				}},
 			}).Apply([]Endpoint{endpoint}, labels.EmptyLabels())
 			f.await("several steps", func() bool { return attempts.Load() > 10 })
 			require.Empty(t, f.receiver.received())
@@ -152,7 +154,7 @@ func TestPromotedSideForwardsAfterTheFormerPrimary(t *testing.T) {
 			var role atomic.Pointer[Role]
 			role.Store(&Role{Passive: true})
 			f.start(Options{
-				Now: func() time.Time { return began.Add(time.Duration(elapsed.Load())) },
+				Node: topologytest.Node{OnNow: func() time.Time { return began.Add(time.Duration(elapsed.Load())) }},
 				Role: func() Role {
 					calls.Add(1)
 					return *role.Load()
@@ -223,7 +225,7 @@ func TestPeerIsIncompleteUntilAResendIsDelivered(t *testing.T) {
 		require.NoError(t, f.db.ChangeRecords(t.Context(), &change))
 	}
 	current := cursor{Peer: "peer", Since: now, Gaps: []model.TimeRange{gap}}
-	o := &Options{Shards: f.db.Tails(), Store: f.db, Sync: func(context.Context) error { return nil }}
+	o := &Options{Shards: f.db.Tails(), Store: f.db, Node: topology.Standalone{}}
 	for name, resend := range map[string]func(){
 		"gaps":   func() { save(current.withGapsPending()) },
 		"period": func() { save(current.withPeriodPending(gap)) },
@@ -247,7 +249,7 @@ func TestResendRestartsWorkerWithSameSavedRanges(t *testing.T) {
 	var change model.RecordChange
 	putRecord(&change, prefixOf(PeerName), 0, record{cursor: cursor{Peer: "peer", Pending: ranges}, Owner: "n1"})
 	require.NoError(t, f.db.ChangeRecords(t.Context(), &change))
-	o := &Options{Shards: f.db.Tails(), Store: f.db, Sync: func(context.Context) error { return nil }}
+	o := &Options{Shards: f.db.Tails(), Store: f.db, Node: topology.Standalone{}}
 	require.NoError(t, ResendToDemotedPeer(t.Context(), o, ranges))
 	require.Equal(t, "n1", loadRecords(f.db, prefixOf(PeerName))[0].Owner)
 	require.NoError(t, ResendToPeer(t.Context(), o, ranges))

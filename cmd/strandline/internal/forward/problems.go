@@ -80,7 +80,7 @@ func withheldSources(role Role) string {
 
 // Problems returns the problems of all destinations, including those that other nodes have recorded.
 func (f *Forwarder) Problems() (problems []condition.Problem) {
-	now := f.o.Now()
+	now := f.o.Node.Now()
 	for _, d := range *f.destinations.Load() {
 		if d.mixesOwnMetrics && readDownstream(f.o.Store, d.prefix) != "" {
 			problems = append(problems, condition.RemoteWriteMixesMetrics.Problem(fmt.Sprintf("Remote write to %s: %s.", d.Name, ownMetricsProblem), f.o.created))

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // oneShard is a node that has a replica of only one shard.
@@ -29,12 +30,12 @@ func TestReplayStaysInOrder(t *testing.T) {
 		"newest first":   {5 * time.Minute, time.Minute, []Options{{}}},
 		"from the tail":  {3 * time.Hour, time.Minute, []Options{{}}},
 		"from storage":   {3 * time.Hour, time.Minute, []Options{{MemoryBytes: 1}}},
-		"from two nodes": {3 * time.Hour, time.Minute, []Options{{Node: "n0"}, {Node: "n1"}}},
+		"from two nodes": {3 * time.Hour, time.Minute, []Options{{Node: topologytest.Node{Name: "n0"}}, {Node: topologytest.Node{Name: "n1"}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			for i, o := range c.nodes {
-				if o.Node != "" {
+				if o.Node != nil {
 					o.Shards = oneShard{f.db.Tails(), i}
 				}
 				o.tick = 50 * time.Millisecond // A worker waits only for patienceTicks.

@@ -132,7 +132,7 @@ func AddPeerGaps(ctx context.Context, o *Options, ranges []model.TimeRange) erro
 // whose cursors have changed, so that the owners restart from them.
 func changeCursors(ctx context.Context, o *Options, prefix string, edit func(cursor) (_ cursor, changed bool)) (records map[int]record, err error) {
 	err = recordtable.Retry(ctx, func() error {
-		if err := o.Sync(ctx); err != nil {
+		if err := o.syncRecords(ctx); err != nil {
 			return err
 		}
 		records = loadRecords(o.Store, prefix)

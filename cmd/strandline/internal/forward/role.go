@@ -38,16 +38,16 @@ func (w *worker) passiveStep(ctx context.Context, role Role) (pause time.Duratio
 	w.isOutdated = true
 	c, _ := w.progress()
 	hasBacklog := !role.skips(c) || len(c.Pending) > 0
-	if hasBacklog && w.d.o.SyncShards(ctx) != nil { // The entries that this replica lacks would be skipped later.
+	if hasBacklog && w.d.o.syncShards(ctx) != nil { // The entries that this replica lacks would be skipped later.
 		return 0, errRoleUnconfirmed
 	}
-	now := w.d.o.Now().UnixMilli()
+	now := w.d.o.Node.Now().UnixMilli()
 	index, written, err := w.tail.Written(c.Index)
 	if err != nil {
 		return 0, err
 	}
 	// A promotion precedes the first write of a client, so the role must be confirmed after the index has been read.
-	if w.d.o.Sync(ctx) != nil || w.d.o.Role() != role {
+	if w.d.o.syncRecords(ctx) != nil || w.d.o.Role() != role {
 		return 0, errRoleUnconfirmed
 	}
 	if role.skips(c) {
@@ -91,7 +91,7 @@ func ReadDelivered(store model.RecordStore) Delivered {
 // side may never return, and many receivers reject its samples once they have newer ones.
 func (w *worker) takeOver(c cursor) cursor {
 	c.Skipped = false
-	now := w.d.o.Now().UnixMilli()
+	now := w.d.o.Node.Now().UnixMilli()
 	since, found := w.d.o.PeerDelivered()[w.d.prefix]
 	if !found || since > now {
 		return c
@@ -108,5 +108,5 @@ func (w *worker) takeOver(c cursor) cursor {
 // awaitsHandover reports whether the former primary may still be forwarding its last samples. Many receivers would
 // reject those after newer ones from this side.
 func (w *worker) awaitsHandover(role Role, c cursor) bool {
-	return role.AwaitsBacklog && w.d.o.Now().Sub(time.UnixMilli(c.TookOver)) < w.d.o.ticks(handoverTicks)
+	return role.AwaitsBacklog && w.d.o.Node.Now().Sub(time.UnixMilli(c.TookOver)) < w.d.o.ticks(handoverTicks)
 }

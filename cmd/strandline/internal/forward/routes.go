@@ -53,7 +53,7 @@ func (f *Forwarder) serveResend(ctx context.Context, p api.Params) (any, error) 
 	if name == "" {
 		return nil, api.BadParam("destination", errors.New("required with a time range"))
 	}
-	period, err := parsePeriod(p, f.o.Now())
+	period, err := parsePeriod(p, f.o.Node.Now())
 	if err != nil {
 		return nil, err
 	}

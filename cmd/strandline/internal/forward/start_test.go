@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // changeRecord changes the record of a shard. No Forwarder may be running.
@@ -82,7 +83,7 @@ func TestNewSamplesAreSentAfterAnOlderReleaseHasReusedIndexes(t *testing.T) {
 	for i := range 10 {
 		f.write(time.Now().Add(time.Duration(i+1) * time.Second))
 	}
-	f.start(Options{Node: "n1"}, f.receiver.url) // only a standalone server compares its cursors with its logs
+	f.start(Options{Node: topologytest.Node{Name: "n1"}}, f.receiver.url) // only a standalone server compares its cursors with its logs
 	f.awaitDelivery()
 }
 

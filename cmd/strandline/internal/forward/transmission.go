@@ -53,7 +53,7 @@ func (d *destination) newTransmission(c cursor, sent *sentResults) *transmission
 		t.recorded = d.o.Recorded()
 	}
 	if limit := time.Duration(d.Config.QueueConfig.SampleAgeLimit); limit > 0 {
-		t.minT = d.o.Now().Add(-limit).UnixMilli()
+		t.minT = d.o.Node.Now().Add(-limit).UnixMilli()
 	}
 	return t
 }

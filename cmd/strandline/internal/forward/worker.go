@@ -168,13 +168,13 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 	if w.awaitsHandover(role, c) {
 		return w.d.o.tick, nil
 	}
-	if w.isOutdated && w.d.o.SyncShards(ctx) != nil {
+	if w.isOutdated && w.d.o.syncShards(ctx) != nil {
 		return 0, errRoleUnconfirmed
 	}
 	if w.isOutdated || w.isInterrupted || w.tail.Overflowed() {
 		w.isInterrupted = false
 		w.isOutdated = false
-		w.indexTime = w.d.o.Now().UnixMilli()
+		w.indexTime = w.d.o.Node.Now().UnixMilli()
 		index, written, err := w.tail.Restart(c.Index)
 		if err != nil {
 			return 0, err
@@ -203,7 +203,7 @@ func (w *worker) sendTail(ctx context.Context, c cursor) error {
 	}
 	defer t.release()
 	c.Cutoffs = w.tail.Cutoffs()
-	c.Since = w.d.o.Now().UnixMilli()
+	c.Since = w.d.o.Node.Now().UnixMilli()
 	add := t.add
 	if isReplay(w.checkpoint().Pending) {
 		add = w.pacedAdd(t, c.Since)

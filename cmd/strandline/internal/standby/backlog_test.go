@@ -19,7 +19,6 @@ func TestDifferingValuesOfABacklogAreLogged(t *testing.T) {
 	s := newPairedService(t)
 	s.o.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	s.o.Reader = s.o.DB
-	s.o.Sync = func(context.Context) error { return nil }
 	now := time.Now()
 	for _, value := range []float64{1, 1, 2} {
 		require.Empty(t, log.String())

@@ -158,7 +158,7 @@ func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(
 		return fmt.Errorf("%w; the standby keeps the samples, so repeat the deletion even if queries no longer return them", err)
 	}
 	if err == nil {
-		d.Finished = s.o.Now().UnixMilli()
+		d.Finished = s.o.Node.Now().UnixMilli()
 		err = s.o.DB.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{guard}, Changes: []model.Change{put(guard.Key, d)}})
 	}
 	if err != nil {
@@ -262,7 +262,7 @@ func (l *leader) discardDeletions(ctx context.Context, v *view) error {
 	next := v.state
 	if discarded > 0 {
 		next.Discarded = fmt.Sprintf("%d deletions that had not reached the other side, which the server log lists; repeat them on the primary", discarded)
-		next.DiscardedAt = l.o.Now().UnixMilli()
+		next.DiscardedAt = l.o.Node.Now().UnixMilli()
 	}
 	return l.save(ctx, v, next, removal)
 }

@@ -187,7 +187,7 @@ func (s *Service) applyDocuments(ctx context.Context, v *view, changes []model.C
 	next := v.state
 	if len(conflicts) > 0 {
 		next.Discarded = fmt.Sprintf("the former primary's changes of %d documents, such as %s, because this side has changed them too", len(conflicts), conflicts[0])
-		next.DiscardedAt = s.o.Now().UnixMilli()
+		next.DiscardedAt = s.o.Node.Now().UnixMilli()
 		s.o.Logger.Warn("both sides of the standby pair have changed documents; keeping the versions of this side", "records", conflicts)
 	}
 	return s.save(ctx, v, next, merged)

@@ -113,7 +113,7 @@ func (s *Service) report() report {
 	v := s.view.Load()
 	progress := s.progress(v)
 	sent := received{
-		At:        s.o.Now().UnixMilli(),
+		At:        s.o.Node.Now().UnixMilli(),
 		Until:     progress.Until,
 		Behind:    &progress.Behind,
 		HasGaps:   len(progress.Gaps) > 0,
@@ -166,7 +166,7 @@ func (s *Service) poll(ctx context.Context) {
 		s.o.Logger.Warn("failed to exchange the state with the other side of the standby pair; retrying", "url", s.peer.url.String(), "err", err)
 	}
 	if next.at.IsZero() && s.Waiting() {
-		next.othersActive = s.o.OthersActive(ctx)
+		next.othersActive = s.othersActive(ctx)
 	}
 	next.err = err
 	s.contact.Store(&next)
@@ -220,7 +220,7 @@ func (s *Service) receive(ctx context.Context, m *message) error {
 	if m.Deletion == nil && len(m.Documents) == 0 && len(m.Lost) == 0 {
 		return nil
 	}
-	if err := s.Sync(ctx); err != nil {
+	if err := s.syncRole(ctx); err != nil {
 		return err
 	}
 	v := s.view.Load()

@@ -22,7 +22,7 @@ func (s *Service) loadLosses() (l losses) {
 	for _, r := range lostTable.List(s.o.DB) {
 		periods := r.Value
 		if r.Err != nil {
-			periods = []model.TimeRange{{MinT: 0, MaxT: s.o.Now().UnixMilli()}}
+			periods = []model.TimeRange{{MinT: 0, MaxT: s.o.Node.Now().UnixMilli()}}
 		}
 		l.periods = append(l.periods, periods...)
 		l.removal.Changes = append(l.removal.Changes, model.Change{Key: r.Key, Delete: true})

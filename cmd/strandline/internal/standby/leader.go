@@ -72,7 +72,7 @@ func (l *leader) recordOutcome(err error) {
 }
 
 func (l *leader) step(ctx context.Context) error {
-	if !l.o.Leads() {
+	if !l.o.Node.LeadsMetadata() {
 		return nil
 	}
 	v := l.refresh()

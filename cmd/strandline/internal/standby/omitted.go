@@ -45,7 +45,7 @@ func (l *leader) replaceOmittedResults(ctx context.Context, peer report) error {
 		next.Deletions++
 		d := newDeletion(&api.Deletion{Selectors: selectors[:n], MinT: period.MinT, MaxT: period.MaxT})
 		d.Number = next.Deletions
-		d.Finished = l.o.Now().UnixMilli()
+		d.Finished = l.o.Node.Now().UnixMilli()
 		d.PeerOnly = true
 		queued.Changes = append(queued.Changes, put(d.key(), d))
 		selectors = selectors[n:]

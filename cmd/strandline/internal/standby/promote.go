@@ -17,7 +17,7 @@ const maxPromotedLag = time.Minute
 // far behind when the primary last responded, or has diverged from it. With force, it also makes a restored primary the
 // side to keep, so that the other side does not stop it later.
 func (s *Service) Promote(ctx context.Context, force bool) (*Status, error) {
-	if err := s.Sync(ctx); err != nil {
+	if err := s.syncRole(ctx); err != nil {
 		return nil, err
 	}
 	if s.peer != nil {
@@ -52,7 +52,7 @@ func (s *Service) Promote(ctx context.Context, force bool) (*Status, error) {
 			next.Term = max(next.Term, other.Term)
 		}
 		next = next.promoted()
-		next.PromotedAt = s.o.Now().UnixMilli()
+		next.PromotedAt = s.o.Node.Now().UnixMilli()
 		next.OmittedUntil = 0
 		return s.save(ctx, v, next, model.RecordChange{})
 	})

@@ -60,7 +60,7 @@ func (s *Service) withoutExpired(ctx context.Context, b *model.Batch, activeFrom
 	var positions []int // in b
 	for _, r := range rejected {
 		entry := b.Series[r.Series]
-		from := retainedFrom(sender.Retention, entry.Key, s.o.Now())
+		from := retainedFrom(sender.Retention, entry.Key, s.o.Node.Now())
 		isRetained := func(t int64) bool { return t >= from }
 		if isTooOld(r) && hasTimestamp(b, entry, isRetained) {
 			copySeries(&retained, b, entry, isRetained)

@@ -34,7 +34,7 @@ func (s *Service) detectRollback(ctx context.Context, other *report) error {
 	if v := s.view.Load(); v.RolledBack || !v.isBehind(other) {
 		return nil
 	}
-	if err := s.Sync(ctx); err != nil { // Only this node's replica may be behind.
+	if err := s.syncRole(ctx); err != nil { // Only this node's replica may be behind.
 		return err
 	}
 	return s.retry(ctx, func(v *view) error {
@@ -49,7 +49,7 @@ func (s *Service) detectRollback(ctx context.Context, other *report) error {
 // samples also flow over a link that works in one direction.
 func (s *Service) advanceCheckpoint(ctx context.Context, other *report) {
 	v := s.view.Load()
-	now := s.o.Now()
+	now := s.o.Node.Now()
 	isDue := now.Sub(time.UnixMilli(v.checkpoint.At)).Abs() >= checkpointInterval
 	isConfirmed := v.isMutualPeer(other) && other.Checkpoint >= v.checkpoint.Number
 	if !isDue || !isConfirmed || v.isBehind(other) {

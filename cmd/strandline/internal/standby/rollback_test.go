@@ -1,7 +1,6 @@
 package standby
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
 // manualPair is a primary and a standby whose messages and clock the test controls.
@@ -25,8 +25,7 @@ func newManualPair(t *testing.T) *manualPair {
 	p := &manualPair{t: t, now: time.Now()}
 	newSide := func(initial *state) *Service {
 		s := newPairedService(t)
-		s.o.Now = func() time.Time { return p.now }
-		s.o.Sync = func(context.Context) error { return nil }
+		s.o.Node = topologytest.Node{OnNow: func() time.Time { return p.now }}
 		s.o.Promoted = func(time.Time) {}
 		initial.Version = formatVersion
 		require.NoError(t, s.update(t.Context(), func(state) state { return *initial }))

@@ -90,7 +90,7 @@ func (r sampleReceiver) Append(ctx context.Context, b *model.Batch) (res model.A
 	}
 	activeFrom := int64(math.MinInt64)
 	if r.isBacklog {
-		activeFrom = r.o.Now().Add(-activeAge).UnixMilli()
+		activeFrom = r.o.Node.Now().Add(-activeAge).UnixMilli()
 	}
 	if res, err = r.o.DB.AppendCopy(ctx, wanted, activeFrom); err != nil {
 		return res, err

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -35,12 +36,8 @@ type Options struct {
 	Ingest   *ingest.Handler
 	// Dial connects to the other side. Default: the host's network.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Leads reports whether this node is the metadata leader or a standalone server.
-	Leads func() bool
-	// OthersActive reports whether another node of this side is active.
-	OthersActive func(context.Context) bool
-	// Sync waits until DB has all earlier changes of records.
-	Sync func(context.Context) error
+	// Node connects the nodes of this side. Its Role is not used, because that is this Service.
+	Node topology.Node
 	// Observing, if set, wraps the Appender for the backlog of a former primary, which is late input for the rules.
 	Observing func(ingest.Appender) ingest.Appender
 	// Targets returns the labels of the targets that this side scrapes, and RuleGroups the groups that it evaluates.
@@ -48,7 +45,6 @@ type Options struct {
 	RuleGroups func() []rules.GroupSpec
 	// Promoted is called before this node starts to work after a promotion. Samples may be missing since the given time.
 	Promoted   func(missingSince time.Time)
-	Now        func() time.Time // must agree with the other nodes
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
@@ -132,31 +128,13 @@ func (s *Service) Waiting() bool {
 	return v.role == Primary && v.isWaiting
 }
 
-// Watch returns a new channel that receives a value after the role or the result of Active has changed.
-func (s *Service) Watch() <-chan struct{} {
+// WatchActive returns a new channel that receives a value after the role or the result of Active has changed.
+func (s *Service) WatchActive() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	changed := make(chan struct{}, 1)
 	s.mu.watchers = append(s.mu.watchers, changed)
 	return changed
-}
-
-// WhileActive runs a task in each period in which this node is active, until ctx ends.
-func (s *Service) WhileActive(ctx context.Context, task func(context.Context)) {
-	changed := s.Watch()
-	for ctx.Err() == nil {
-		period, cancel := context.WithCancel(ctx)
-		var running sync.WaitGroup
-		if s.Active() {
-			running.Go(func() { task(period) })
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-		cancel()
-		running.Wait()
-	}
 }
 
 // CheckWrite returns an error unless this side accepts the writes and changes of clients.
@@ -195,9 +173,12 @@ func (s *Service) PeerDelivered() forward.Delivered {
 	return latestReceived(s.view.Load(), s.contact.Load()).Delivered
 }
 
-// Sync is forward.Options.Sync.
-func (s *Service) Sync(ctx context.Context) error {
-	if err := s.o.Sync(ctx); err != nil {
+// RefreshRole is forward.Options.RefreshRole.
+func (s *Service) RefreshRole() { s.refresh() }
+
+// syncRole waits until the role reflects all earlier changes of records.
+func (s *Service) syncRole(ctx context.Context) error {
+	if err := s.o.Node.SyncMetadata(ctx); err != nil {
 		return err
 	}
 	s.refresh()
@@ -206,7 +187,7 @@ func (s *Service) Sync(ctx context.Context) error {
 
 // cursors returns the options with which package forward changes the cursors of the peer.
 func (s *Service) cursors() *forward.Options {
-	return &forward.Options{Shards: s.o.DB.Tails(), Store: s.o.DB, Sync: s.o.Sync}
+	return &forward.Options{Shards: s.o.DB.Tails(), Store: s.o.DB, Node: s.o.Node}
 }
 
 // progress returns what the peer has received in the state of a view.

@@ -3,7 +3,6 @@ package standby
 import (
 	"log/slog"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
@@ -11,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // newPairedService returns a Service that is not running, and whose peer has the ID "peer".
@@ -20,7 +20,7 @@ func newPairedService(t *testing.T) *Service {
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	s, err := New(t.Context(), Options{
 		DB:         db,
-		Now:        time.Now,
+		Node:       topology.Standalone{},
 		Logger:     slog.New(slog.DiscardHandler),
 		Registerer: prometheus.NewRegistry(),
 	})

@@ -55,7 +55,7 @@ func (s *Service) Status() *Status {
 		until = s.progress(v).Until
 	}
 	if until != 0 && !v.RolledBack && !last.peer.RolledBack { // The cursors do not reflect a rollback.
-		status.LagSeconds = new(max(0, float64(s.o.Now().UnixMilli()-until)/1000))
+		status.LagSeconds = new(max(0, float64(s.o.Node.Now().UnixMilli()-until)/1000))
 	}
 	return status
 }
@@ -72,7 +72,7 @@ func (s *Service) problems(v *view, last *contact) (problems []problem) {
 	if err := s.failure.Load(); err != nil {
 		add(condition.StandbyStopped, fmt.Sprintf("synchronization fails: %v", *err))
 	}
-	if age := s.o.Now().Sub(time.UnixMilli(v.DiscardedAt)); v.Discarded != "" && age < reportedDiscard {
+	if age := s.o.Node.Now().Sub(time.UnixMilli(v.DiscardedAt)); v.Discarded != "" && age < reportedDiscard {
 		discard := problem{text: "a failover has discarded " + v.Discarded}
 		if age < alertedDiscard {
 			discard.condition = condition.StandbyDiffers

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -24,7 +25,7 @@ type Storage interface {
 type Service struct {
 	Label   string // the tenant label; empty if there are no tenants
 	Storage Storage
-	Cluster httpjson.Cluster // nil in standalone mode
+	Node    topology.Node
 	Quotas  *quota.Quotas
 	Logger  *slog.Logger
 
@@ -48,7 +49,7 @@ func (s *Service) chargePeerSamples(ctx context.Context, previous peerTotals) pe
 	if !s.Quotas.HasTenantLimits() {
 		return nil
 	}
-	current, _ := callSamples.OnOthers(ctx, s.Cluster, httpjson.NoQuery{})
+	current, _ := callSamples.OnOthers(ctx, s.Node, httpjson.NoQuery{})
 	for node, totals := range current {
 		for tenant, total := range totals {
 			if before := previous[node][tenant]; previous[node] != nil && total > before { // It is lower after a restart.

@@ -10,11 +10,15 @@ import (
 
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // pair is the cluster of node n1, whose peer n2 is down while it is nil.
-type pair struct{ peer *Service }
+type pair struct {
+	topology.Standalone
+	peer *Service
+}
 
 func (*pair) NodeName() string         { return "n1" }
 func (*pair) Members() map[string]bool { return map[string]bool{"n1": false, "n2": false} }
@@ -43,8 +47,8 @@ func TestRateLimitIsShared(t *testing.T) {
 		return over == ""
 	}
 	n1, n2 := node(), node()
-	cluster := &pair{n2}
-	n1.Cluster = cluster
+	cluster := &pair{peer: n2}
+	n1.Node = cluster
 	var totals peerTotals
 	poll := func() { totals = n1.chargePeerSamples(t.Context(), totals) }
 
@@ -72,8 +76,8 @@ func TestReportAddsUpNodes(t *testing.T) {
 	row := func(name string, n int) Usage {
 		return Usage{Kind: "tenant", Name: name, Series: n, SamplesPerSecond: float64(n), Bytes: int64(n)}
 	}
-	cluster := &pair{&Service{}}
-	s := &Service{Label: "tenant", Cluster: cluster}
+	cluster := &pair{peer: &Service{}}
+	s := &Service{Label: "tenant", Node: cluster}
 	s.local.Store(&[]Usage{row("a", 1), row("b", 2)})
 	rows, warnings := s.Report(t.Context())
 	require.Equal(t, []Usage{row("b", 2), row("a", 1)}, rows)

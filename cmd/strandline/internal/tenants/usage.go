@@ -81,7 +81,7 @@ func (s *Service) Report(ctx context.Context) (rows []Usage, warnings []string) 
 	if s.Label == "" && len(*s.teams.Load()) == 0 {
 		return rows, nil
 	}
-	parts, errs := callUsage.OnOthers(ctx, s.Cluster, httpjson.NoQuery{})
+	parts, errs := callUsage.OnOthers(ctx, s.Node, httpjson.NoQuery{})
 	for _, node := range slices.Sorted(maps.Keys(errs)) {
 		warnings = append(warnings, fmt.Sprintf("the usage omits the shards that node %s leads: %v", node, errs[node]))
 	}

@@ -61,7 +61,7 @@ func (s *Service) measure() {
 func (s *Service) Costs(ctx context.Context) (map[string]Cost, []string) {
 	local := make(chan *nodeCosts, 1)
 	go func() { local <- s.localCosts(ctx) }()
-	nodes, errs := callCosts.OnOthers(ctx, s.o.Cluster, httpjson.NoQuery{})
+	nodes, errs := callCosts.OnOthers(ctx, s.o.Node, httpjson.NoQuery{})
 	for node, err := range errs {
 		nodes[node] = nodeCosts{Error: err.Error()}
 	}

@@ -42,17 +42,10 @@ func (s *Service) lookback() time.Duration { return s.o.Query.Options().Lookback
 // is in the future if the clock of its node is ahead.
 func (s *Service) isRecent(c dropChange) bool { return time.Since(c.Time).Abs() < s.lookback() }
 
-func (s *Service) nodeName() string {
-	if s.o.Cluster == nil {
-		return ""
-	}
-	return s.o.Cluster.NodeName()
-}
-
 // changeRecord returns the record for the start or undo of d.
 func (s *Service) changeRecord(d Drop, undone bool) model.Change {
 	key := changePrefix + strings.TrimPrefix(dropKey(d), dropPrefix)
-	put, _ := changeTable.Put(key, dropChange{DropTarget: d.DropTarget, Undone: undone, Time: d.Created, Node: s.nodeName()}) // cannot fail
+	put, _ := changeTable.Put(key, dropChange{DropTarget: d.DropTarget, Undone: undone, Time: d.Created, Node: s.o.Node.NodeName()}) // cannot fail
 	return put
 }
 
@@ -62,7 +55,7 @@ func (s *Service) deleteExpiredChanges(ctx context.Context) {
 	deletion := &model.RecordChange{}
 	for _, r := range s.o.Storage.Records(changePrefix) {
 		c, ok := decodeDropChange(r.Value)
-		expired := ok && !s.isRecent(c) && (c.Node == s.nodeName() || time.Since(c.Time) > orphanedChangeAge)
+		expired := ok && !s.isRecent(c) && (c.Node == s.o.Node.NodeName() || time.Since(c.Time) > orphanedChangeAge)
 		if expired && len(deletion.Changes) < maxDeletedChanges {
 			deletion.Guards = append(deletion.Guards, model.Guard{Key: r.Key, Rev: r.Rev})
 			deletion.Changes = append(deletion.Changes, model.Change{Key: r.Key, Delete: true})
@@ -88,7 +81,7 @@ func (s *Service) recentChanges() (changes []dropChange) {
 	// A change has no record if the configuration has caused it, or a node of an earlier release has made it.
 	for _, c := range observed {
 		if !recorded[dropChange{DropTarget: c.DropTarget, Undone: c.Undone}] {
-			c.Node = s.nodeName()
+			c.Node = s.o.Node.NodeName()
 			changes = append(changes, c)
 		}
 	}

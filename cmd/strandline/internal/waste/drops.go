@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/recordtable"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -48,12 +49,11 @@ func dropKey(d Drop) string {
 
 // DropWatcher passes the stored drops to the write path. It is safe for concurrent use.
 type DropWatcher struct {
-	Set func(ingest.Drops) // see ingest.Handler.SetDrops
-	// Sync waits, for a limited time, until the store has all earlier records. It is nil in standalone mode.
-	Sync func(context.Context) error
+	Set  func(ingest.Drops) // see ingest.Handler.SetDrops
+	Node topology.Node
 
 	renewals  singleflight.Group
-	confirmed atomic.Pointer[time.Time] // when the last successful Sync started
+	confirmed atomic.Pointer[time.Time] // when the last successful SyncMetadata started
 	mu        struct {
 		sync.Mutex                   // also keeps the calls of Set in order
 		store      model.RecordStore // nil until Watch
@@ -68,7 +68,7 @@ type DropWatcher struct {
 // Watch calls Set once the drops are known, and after each change, until ctx is canceled.
 func (w *DropWatcher) Watch(ctx context.Context, store model.WatchableRecordStore) {
 	// Drops may have been added while this node was down. The first one requires all nodes to be up.
-	for w.Sync != nil && len(store.Records(dropPrefix)) > 0 && w.Sync(ctx) != nil {
+	for len(store.Records(dropPrefix)) > 0 && w.Node.SyncMetadata(ctx) != nil {
 		if !clock.Sleep(ctx, clock.Real{}, 100*time.Millisecond) {
 			return
 		}
@@ -89,13 +89,13 @@ func (w *DropWatcher) Watch(ctx context.Context, store model.WatchableRecordStor
 // all dropped needs no quorum to be stored, so a partitioned node would otherwise acknowledge it after an undo.
 // It must not be called before Set.
 func (w *DropWatcher) Confirm(ctx context.Context) error {
-	for oldest := time.Now().Add(-dropLease); w.Sync != nil; {
+	for oldest := time.Now().Add(-dropLease); topology.InCluster(w.Node); {
 		if at := w.confirmed.Load(); at != nil && at.After(oldest) {
 			break
 		}
 		_, err, _ := w.renewals.Do("", func() (any, error) {
 			start := time.Now()
-			err := w.Sync(context.WithoutCancel(ctx)) // Other writes share the result.
+			err := w.Node.SyncMetadata(context.WithoutCancel(ctx)) // Other writes share the result.
 			if err == nil {
 				w.refresh()
 				w.confirmed.Store(&start)
@@ -231,7 +231,7 @@ func (s *Service) AddDrop(ctx context.Context, d Drop) error {
 
 // RemoveDrop removes a drop. No node applies the drop to a write that arrives after it has returned.
 func (s *Service) RemoveDrop(ctx context.Context, d Drop) error {
-	if s.o.Cluster != nil { // also if the drop is not found, because this may be a retry
+	if topology.InCluster(s.o.Node) { // also if the drop is not found, because this may be a retry
 		defer clock.Sleep(ctx, clock.Real{}, dropLease)
 	}
 	// The records of this node may be outdated, so a guard checks whether the drop exists.

@@ -44,7 +44,7 @@ func (s *Service) MarkStaleSeries(ctx context.Context) {
 			}
 			continue
 		}
-		own := slices.ContainsFunc(changes, func(c dropChange) bool { return c.Node == s.nodeName() })
+		own := slices.ContainsFunc(changes, func(c dropChange) bool { return c.Node == s.o.Node.NodeName() })
 		if !own && time.Since(searched) < standbyInterval {
 			continue
 		}

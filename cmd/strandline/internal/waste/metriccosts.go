@@ -116,7 +116,7 @@ func (s *Service) costsOf(ctx context.Context, names []string, since time.Time, 
 		return nil, nil, err
 	}
 	warnings = append(warnings, more...)
-	incomplete := len(warnings)+len(s.o.Warnings(ctx)) > 0
+	incomplete := len(warnings)+len(s.o.Node.Warnings(ctx)) > 0
 	costs, costWarnings := s.Costs(ctx)
 	for i, u := range usage.Metrics {
 		m := &list.Metrics[i]

@@ -100,7 +100,7 @@ func (s *Service) sumUsage(ctx context.Context, names []string) (list *metricUsa
 	if err := budget.Of(ctx).Reserve(int64(len(names)) * metricRowBytes); err != nil {
 		return nil, nil, err
 	}
-	list = &metricUsageList{Node: s.nodeName(), MissingNodes: []string{}, Metrics: make([]metricUsage, len(names))}
+	list = &metricUsageList{Node: s.o.Node.NodeName(), MissingNodes: []string{}, Metrics: make([]metricUsage, len(names))}
 	nodes, missing := s.Usage(ctx)
 	for _, node := range slices.Sorted(maps.Keys(missing)) {
 		list.MissingNodes = append(list.MissingNodes, node)

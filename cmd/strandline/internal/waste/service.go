@@ -11,10 +11,10 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -28,19 +28,17 @@ type Storage interface {
 	UsageByMetric(ctx context.Context) (*engine.MetricUsage, error)
 }
 
-// Options are the dependencies of a Service. All are required unless stated otherwise. Cluster is nil in standalone mode.
+// Options are the dependencies of a Service. All are required unless stated otherwise.
 type Options struct {
 	Storage Storage
 	Query   *query.Engine
-	Cluster httpjson.Cluster
+	Node    topology.Node
 	FS      vfs.FS
 	File    string // in which the usage is saved
 	Logger  *slog.Logger
 	Drops   *DropWatcher
 	// QueryReader has the series that queries read.
 	QueryReader model.Reader
-	// Warnings returns the warnings about data that the reads of a request have omitted. Default: model.Omitted.
-	Warnings func(context.Context) []string
 	// Relabeling returns the write relabeling rules in effect. It is optional.
 	Relabeling func() []*relabel.Config
 	// Clock is the time of requests. Default: the system clock.
@@ -80,9 +78,6 @@ type Service struct {
 
 // Open restores the saved usage, and saves it in the background until Close.
 func Open(o Options) *Service {
-	if o.Warnings == nil {
-		o.Warnings = model.Omitted
-	}
 	if o.Clock == nil {
 		o.Clock = clock.Real{}
 	}

@@ -87,9 +87,8 @@ func (s *Service) save() (ok bool) {
 
 // checkMembers returns the members of the cluster, and records the time if one has left since the last call.
 func (s *Service) checkMembers() (members []string, changed bool) {
-	if s.o.Cluster != nil {
-		members = slices.Sorted(maps.Keys(s.o.Cluster.Members()))
-	}
+	members = slices.Sorted(maps.Keys(s.o.Node.Members()))
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(members) == 0 || slices.Equal(members, s.mu.members) {
@@ -117,6 +116,6 @@ func (s *Service) localUsage() query.UsageSnapshot {
 
 // Usage returns the reads that each node has recorded, and the error of each node that is missing.
 func (s *Service) Usage(ctx context.Context) ([]query.UsageSnapshot, map[string]error) {
-	peers, missing := callUsage.OnOthers(ctx, s.o.Cluster, httpjson.NoQuery{})
+	peers, missing := callUsage.OnOthers(ctx, s.o.Node, httpjson.NoQuery{})
 	return append(slices.Collect(maps.Values(peers)), s.localUsage()), missing
 }

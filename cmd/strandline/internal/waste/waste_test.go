@@ -1,8 +1,6 @@
 package waste
 
 import (
-	"context"
-	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -17,24 +15,27 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // members is a cluster in which only this node, n1, is reachable.
 type members map[string]bool
 
-func (members) NodeName() string           { return "n1" }
-func (m members) Members() map[string]bool { return m }
-func (members) AskNode(context.Context, string, string, string) (int, []byte, error) {
-	return 0, nil, errors.New("down")
+type isolatedNode struct {
+	topology.Standalone
+	members members
 }
+
+func (isolatedNode) NodeName() string           { return "n1" }
+func (n isolatedNode) Members() map[string]bool { return n.members }
 
 func TestSavedUsage(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "usage.json")
 	run := func(cluster members) query.UsageSnapshot {
 		q, err := query.New(querytest.New(), nil)
 		require.NoError(t, err)
-		s := Open(Options{Query: q, Cluster: cluster, FS: vfs.OS{}, File: file, Logger: slog.New(slog.DiscardHandler)})
+		s := Open(Options{Query: q, Node: isolatedNode{members: cluster}, FS: vfs.OS{}, File: file, Logger: slog.New(slog.DiscardHandler)})
 		defer s.Close()
 		q.UsedSelectors([]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")})
 		nodes, missing := s.Usage(t.Context())

@@ -7,81 +7,51 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Core has the components of one server. Its life cycle methods must not be called concurrently, except that
 // ShutdownServer may overlap StartQueries and Start. Each exported field is set by one step, and does not change afterwards.
 type Core struct {
-	o   Options
-	ext Extensions
+	o Options
+	// Node and Clock are those of Options.Node.
+	Node  topology.Node
+	Clock clock.Clock
 
 	frontend
 
 	// StartQueries sets these. All features share them.
-	DB      *engine.DB
+	Data
 	Reader  model.Reader // of all shards, with HA deduplication
 	Query   *query.Engine
 	Outages *rules.Outages
-	stored  model.Reader          // of all shards, without HA deduplication
 	tracker *querytracker.Tracker // nil if its file could not be created
 
-	// Start starts these.
-	API        prometheusFeature
-	Values     valuesFeature
-	Dashboards dashboardFeature
-	Rules      ruleFeature
-	SLO        sloFeature
-	Live       liveFeature
-	pushes     pushFeature
-	senders    senderFeature
-	storage    storageFeature
-	waste      wasteFeature
-	changes    changesFeature
-	silences   silenceFeature
+	// Each of these features sets its field when it starts, for the others that use it.
+	API        *API
+	Values     *Values
+	Dashboards *Dashboards
+	Rules      *Rules
+	SLO        *SLO
+	Live       *Live
 
 	started []Feature
 	tasks   []func() // each stops the tasks of a feature and waits for them
 }
 
 // New returns a Core of which nothing is running yet.
-func New(o Options, e Extensions) *Core {
-	e.ensureDefaults()
-	return &Core{o: o, ext: e}
-}
-
-// features lists the features in the order in which they start. They stop in reverse order. A feature must
-// follow those that its Start uses. The comments give the other constraints.
-func (c *Core) features() []Feature {
-	longestRunning := []Feature{
-		sessionFeature{},    // so that users can log in while other tasks take time to stop
-		selfScrapeFeature{}, // so that it records the shutdown of the others
-	}
-	main := []Feature{
-		&c.pushes, // before the rules, whose first evaluation needs the repeated samples
-		firstTenantFeature{},
-		&c.storage,
-		&c.API,
-		&c.waste,
-		&c.Values,
-		&c.changes,
-		&c.Dashboards,
-		&c.Rules,
-		&c.senders,
-		&c.SLO,
-		&c.silences,
-		&c.Live,
-	}
-	return slices.Concat(c.ext.First, longestRunning, c.ext.Early, main, c.ext.Last)
+func New(o Options) *Core {
+	return &Core{o: o, Node: o.Node, Clock: topology.Clock(o.Node)}
 }
 
 // Start starts all features, and then their tasks. If it fails, the caller must call Close.
 func (c *Core) Start() error {
-	for _, f := range c.features() {
+	for _, f := range c.o.Features {
 		if err := f.Start(c); err != nil {
 			return err
 		}
@@ -95,12 +65,19 @@ func (c *Core) Start() error {
 	return nil
 }
 
+// Reload lets all features apply the program's current settings. It must follow Start.
+func (c *Core) Reload() {
+	for _, f := range c.started {
+		f.Reload(c)
+	}
+}
+
 // Mount installs the handlers of all features, which makes the server ready.
 func (c *Core) Mount() error { return c.HTTP.MountFeatures(c.API.API) }
 
 // Calls returns the handlers of all features for the requests of other nodes.
 func (c *Core) Calls() (calls []httpjson.CallHandler) {
-	for _, f := range c.features() {
+	for _, f := range c.o.Features {
 		calls = append(calls, f.Calls()...)
 	}
 	return calls
@@ -110,9 +87,8 @@ func (c *Core) Calls() (calls []httpjson.CallHandler) {
 func (c *Core) Shutdown() error {
 	// 1. Stop the background work, while its last writes can be committed.
 	c.stopTasks()
-	c.ext.TasksStopped()
 
-	// 2. End the long-running work, and wait for the remaining requests.
+	// 2. Transfer the leaderships, end the long-running work, and wait for the remaining requests.
 	err := errors.Join(c.drainFeatures(), c.ShutdownServer())
 
 	// 3. Stop the features, which have now seen the last write, and close the storage.

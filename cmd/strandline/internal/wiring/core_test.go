@@ -13,19 +13,18 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // openCore returns a Core whose next step is Start.
-func openCore(t *testing.T, e Extensions) *Core {
+func openCore(t *testing.T, features ...Feature) *Core {
 	t.Helper()
 	reads := budget.New(budget.Options{})
 	c := New(Options{Dir: t.TempDir(), Lookback: time.Minute, QueryTimeout: time.Minute, BodyBytes: 256 << 20,
 		ExternalLabels: labels.EmptyLabels, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Registry: prometheus.NewRegistry(),
-		Clock: clock.Real{}, Budget: reads, Jobs: budget.NewJobs(budget.JobOptions{Reads: reads})}, e)
+		Node: topology.Standalone{}, Features: features, Budget: reads, Jobs: budget.NewJobs(budget.JobOptions{Reads: reads})})
 	require.NoError(t, c.NewServer(&server.Options{}))
 
 	starting := c.StartEngine(&engine.Options{Shards: 1})
@@ -33,7 +32,7 @@ func openCore(t *testing.T, e Extensions) *Core {
 	require.NoError(t, c.MountWrites(starting))
 	db, err := starting.Wait()
 	require.NoError(t, err)
-	require.NoError(t, c.StartQueries(db, db.Reader(), &query.Options{}))
+	require.NoError(t, c.StartQueries(LocalData(db), &query.Options{}))
 	return c
 }
 
@@ -51,6 +50,7 @@ func (f recordingFeature) record(step string) error {
 }
 
 func (f recordingFeature) Start(*Core) error { return errors.Join(f.record("start"), f.startErr) }
+func (f recordingFeature) Reload(*Core)      { _ = f.record("reload") }
 func (f recordingFeature) Drain() error      { return f.record("drain") }
 func (f recordingFeature) Stop() error       { return f.record("stop") }
 
@@ -59,35 +59,23 @@ func (f recordingFeature) StartTasks(*Core) func() {
 	return func() { _ = f.record("cancel") }
 }
 
-func TestOrderOfExtensions(t *testing.T) {
+func TestOrderOfFeatures(t *testing.T) {
 	var steps []string
-	var apiLog *slog.Logger
-	c := openCore(t, Extensions{
-		Early: []Feature{recordingFeature{name: "early", steps: &steps}},
-		Last:  []Feature{recordingFeature{name: "last", steps: &steps}},
-		API: func(o *api.Options) {
-			steps = append(steps, "start API")
-			apiLog = o.Logger
-		},
-		TasksStopped: func() { steps = append(steps, "tasks stopped") },
-	})
+	c := openCore(t, recordingFeature{name: "first", steps: &steps}, recordingFeature{name: "last", steps: &steps})
 	require.NoError(t, c.Start())
+	c.Reload()
 	require.NoError(t, c.Shutdown())
 
-	require.Same(t, c.o.Log, apiLog, "the API writes to the server log")
 	require.Equal(t, []string{
-		"start early", "start API", "start last", "run early", "run last",
-		"cancel last", "cancel early", "tasks stopped", "drain last", "drain early", "stop last", "stop early",
+		"start first", "start last", "run first", "run last", "reload first", "reload last",
+		"cancel last", "cancel first", "drain last", "drain first", "stop last", "stop first",
 	}, steps)
 }
 
 func TestCloseStopsOnlyTheFeaturesThatHaveStarted(t *testing.T) {
 	var steps []string
 	cause := errors.New("invalid")
-	c := openCore(t, Extensions{
-		First: []Feature{recordingFeature{name: "first", steps: &steps}},
-		Last:  []Feature{recordingFeature{name: "last", steps: &steps, startErr: cause}},
-	})
+	c := openCore(t, recordingFeature{name: "first", steps: &steps}, recordingFeature{name: "last", steps: &steps, startErr: cause})
 	require.ErrorIs(t, c.Start(), cause)
 	require.NoError(t, errors.Join(c.ShutdownServer(), c.Close()))
 	require.Equal(t, []string{"start first", "start last", "drain first", "stop first"}, steps)

@@ -6,22 +6,34 @@ import (
 	"github.com/strandline-db/strandline/server/dashboards"
 )
 
-// dashboardFeature stores dashboards, and serves those of dashboard files.
-type dashboardFeature struct {
+// Dashboards stores dashboards, and serves those of dashboard files.
+type Dashboards struct {
 	FeatureDefaults
 	*dashboards.Service
+	// Options has the program's values. Start adds the store and Options.Files. Without converters, Grafana files are rejected.
+	Options dashboards.Options
 }
 
-func (f *dashboardFeature) Start(c *Core) (err error) {
-	o := &dashboards.Options{Store: c.documents(), Import: rejectImport, Export: rejectExport}
+// Start implements Feature.
+func (f *Dashboards) Start(c *Core) (err error) {
+	c.Dashboards = f
+
+	o := f.Options
+	o.Store = c.documents()
+	o.Node = c.Node
+	if o.Import == nil {
+		o.Import = rejectImport
+		o.Export = rejectExport
+	}
 	if o.Shipped, err = DashboardsOf(c.o.Files); err != nil {
 		return err
 	}
-	f.Service, err = dashboards.New(extend(c.ext.Dashboards, o))
+
+	f.Service, err = dashboards.New(&o)
 	return err
 }
 
-// errNoGrafana is the result of a conversion unless Extensions.Dashboards supplies the converter, which is large.
+// errNoGrafana is the result of a conversion unless the program supplies the converter, which is large.
 var errNoGrafana = fmt.Errorf("%w: this program cannot convert Grafana dashboards; use `strandline dashboard import` or `strandline dashboard export`",
 	dashboards.ErrBadDashboard)
 

@@ -5,37 +5,37 @@ import (
 	"sync"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
-	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 )
 
-// Feature is a part of the product that needs the open storage. Core.features lists them all.
+// Feature is a part of the product that needs the open storage. A program lists its features in Options.Features.
 //
 // A feature usually embeds the service of its package, which supplies Routes, Calls and Problems, and
-// FeatureDefaults for the methods that it does not need.
+// FeatureDefaults for the methods that it does not need. It learns about other nodes only through Core.Node.
 //
-// Each step of the life cycle is complete for all features before the next one begins. Start and StartTasks
-// follow the order of the list. The tasks are stopped, and Drain and Stop are called, in reverse order.
+// Only the Core calls these methods, and never concurrently except for Problems. Each step of the life cycle is complete for all
+// features before the next one begins. Start, StartTasks and Reload follow the order of the list. The tasks are stopped,
+// and Drain and Stop are called, in reverse order.
 type Feature interface {
+	// Routes is the only method that is called before Start. See server.Feature for what it may do then.
+	Routes() []api.Route
 	// Start creates the service. It can use the features that precede it. If it fails, it must clean up itself.
 	Start(*Core) error
 	// StartTasks starts the background work, which can use all features. It is not called if a start has failed.
 	// stop must wait for that work. It is called before this node transfers its leaderships, and while requests
 	// are still served.
 	StartTasks(*Core) (stop func())
-	Service
-}
-
-// Service has the methods of a Feature that do not need the Core.
-type Service interface {
-	// Routes is the only method that is called before Start.
-	server.Feature
-	// Calls returns the handlers for the requests of other nodes.
+	// Reload applies the reloadable settings, which have been validated. It is called once before the routes are served,
+	// and after each reload of the settings. It can use all features.
+	Reload(*Core)
+	// Calls returns the handlers for the requests of other nodes. It is called once, and only in a cluster.
 	Calls() []httpjson.CallHandler
-	// Problems returns the conditions that currently hold. It is called concurrently, and for each scrape of /metrics.
+	// Problems returns the conditions that currently hold. It is called concurrently for each scrape of /metrics, so it
+	// must be cheap.
 	Problems() []condition.Problem
-	// Drain is called before the HTTP server shuts down, to end the work that would delay that.
+	// Drain is called before the HTTP server shuts down, to end the work that would delay that. Like Stop, it is called
+	// if and only if Start has succeeded.
 	Drain() error
 	// Stop is called after the last request, and before the storage is closed.
 	Stop() error
@@ -52,6 +52,7 @@ func (emptyFeature) Routes() []api.Route           { return nil }
 func (emptyFeature) Calls() []httpjson.CallHandler { return nil }
 func (emptyFeature) Problems() []condition.Problem { return nil }
 func (emptyFeature) StartTasks(*Core) func()       { return func() {} }
+func (emptyFeature) Reload(*Core)                  {}
 func (emptyFeature) Drain() error                  { return nil }
 func (emptyFeature) Stop() error                   { return nil }
 

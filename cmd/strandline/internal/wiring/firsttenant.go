@@ -6,10 +6,11 @@ import (
 	"github.com/strandline-db/strandline/server"
 )
 
-// firstTenantFeature lets the server record the first tenant, and then closes the live connections of other tenants.
-type firstTenantFeature struct{ FeatureDefaults }
+// FirstTenant lets the server record the first tenant, and then closes the live connections of other tenants.
+type FirstTenant struct{ FeatureDefaults }
 
-func (firstTenantFeature) StartTasks(c *Core) (stop func()) {
+// StartTasks implements Feature.
+func (FirstTenant) StartTasks(c *Core) (stop func()) {
 	c.HTTP.SetRecords(c.DB)
 	return Background(func(ctx context.Context) { server.WatchFirstTenant(ctx, c.DB, c.Live.Recheck) })
 }

@@ -55,6 +55,7 @@ func (c *Core) NewServer(o *server.Options) (err error) {
 	c.bodies = semaphore.NewWeighted(c.o.BodyBytes)
 
 	o.Features = c.HTTPFeatures()
+	o.Node = c.Node
 	o.Memory = c.bodies
 	o.WriteReserve = c.o.BodyBytes / 2
 	o.SlowBodyBytes = c.o.BodyBytes / 4 * 3
@@ -75,7 +76,7 @@ func (c *Core) NewServer(o *server.Options) (err error) {
 // HTTPFeatures returns the sources of the server's route table. It can be called at any time.
 func (c *Core) HTTPFeatures() []server.Feature {
 	list := []server.Feature{writeRoutes{c}}
-	for _, f := range c.features() {
+	for _, f := range c.o.Features {
 		list = append(list, f)
 	}
 	return list
@@ -86,7 +87,11 @@ type writeRoutes struct{ c *Core }
 
 // Routes implements server.Feature.
 func (w writeRoutes) Routes() []api.Route {
-	return append(w.c.Ingest.Routes(), w.c.ext.Writes.Routes()...)
+	routes := w.c.Ingest.Routes()
+	if more := w.c.o.WriteRoutes; more != nil {
+		routes = append(routes, more.Routes()...)
+	}
+	return routes
 }
 
 // Serve serves a network listener in the background. It can be called only once.
@@ -111,12 +116,13 @@ func (c *Core) Handler(prefix string) http.Handler { return c.inProcess.Handler(
 
 // StartIngest creates the write endpoints for an engine that may still be replaying its WAL.
 func (c *Core) StartIngest(db *engine.Starting, o *ingest.Options) (err error) {
-	c.Drops = &waste.DropWatcher{Set: func(d ingest.Drops) { c.Ingest.SetDrops(d) }}
-	c.Arrivals = rules.NewArrivals(c.o.Dir, c.o.Lookback, c.o.Clock)
+	c.Drops = &waste.DropWatcher{Node: c.Node, Set: func(d ingest.Drops) { c.Ingest.SetDrops(d) }}
+	c.Arrivals = rules.NewArrivals(c.o.Dir, c.o.Lookback, c.Clock)
 	c.Labels = newStoreLabels(&c.o, db)
 	c.Pushes = pushgroups.New()
-	c.Senders = senders.New(c.o.ReplicaLabel, c.o.Clock, c.o.Log)
+	c.Senders = senders.New(c.o.ReplicaLabel, c.Clock, c.o.Log)
 
+	o.Gate = c.Node
 	o.Naming = c.Labels
 	o.PushGroups = c.Pushes
 	o.SenderObserver = c.Senders
@@ -125,7 +131,7 @@ func (c *Core) StartIngest(db *engine.Starting, o *ingest.Options) (err error) {
 	o.MemoryBytes = c.o.BodyBytes
 	o.AwaitDrops = true
 	o.DropConfirmer = c.Drops
-	o.Clock = c.o.Clock
+	o.Clock = c.Clock
 	o.Logger = c.o.Log
 	o.Registerer = c.o.Registry
 	c.Ingest, err = ingest.New(c.Arrivals.Observing(db), o)

@@ -6,42 +6,47 @@ import (
 
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/live"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
-// liveFeature evaluates live queries and pushes their results.
-type liveFeature struct {
+// Live evaluates live queries and pushes their results.
+type Live struct {
 	FeatureDefaults
 	*live.Server
 	Hub *qlive.Hub
+
+	// These have the program's limits. Start adds the connections to other components.
+	HubOptions    qlive.Options
+	ServerOptions live.Options
 }
 
-// LiveOptions are the inputs of live queries.
-type LiveOptions struct {
-	Feeder model.Feeder
-	Reader model.Reader // of the shards that Feeder reports
-	Hub    qlive.Options
-	Server live.Options
-}
+// Start implements Feature.
+func (l *Live) Start(c *Core) (err error) {
+	c.Live = l
 
-func (l *liveFeature) Start(c *Core) (err error) {
-	o := extend(c.ext.Live, &LiveOptions{
-		Feeder: c.DB,
-		Reader: c.DB,
-		Hub:    qlive.Options{ReplicaLabel: c.o.ReplicaLabel, Budget: c.o.Budget, Clock: c.o.Clock, Logger: c.o.Log},
-		Server: live.Options{Budget: c.o.Budget, Registerer: c.o.Registry, Logger: c.o.Log, Audit: c.Audit, Access: c.HTTP.Access},
-	})
-	if l.Hub, err = qlive.New(o.Feeder, o.Reader, c.Query, &o.Hub); err != nil {
+	hub := l.HubOptions
+	hub.ReplicaLabel = c.o.ReplicaLabel
+	hub.Budget = c.o.Budget
+	hub.Clock = c.Clock
+	hub.Logger = c.o.Log
+	if l.Hub, err = qlive.New(c.Feeder, c.FeedReader, c.Query, &hub); err != nil {
 		return err
 	}
-	if l.Server, err = live.New(l.Hub, &o.Server); err != nil {
+
+	server := l.ServerOptions
+	server.Node = c.Node
+	server.Access = c.HTTP.Access
+	server.Budget = c.o.Budget
+	server.Registerer = c.o.Registry
+	server.Logger = c.o.Log
+	server.Audit = c.Audit
+	if l.Server, err = live.New(l.Hub, &server); err != nil {
 		return errors.Join(err, l.Hub.Close())
 	}
 	return nil
 }
 
 // Drain asks clients to reconnect to another node, and disconnects those that remain after DrainTimeout.
-func (l *liveFeature) Drain() error {
+func (l *Live) Drain() error {
 	ctx, cancel := context.WithTimeout(context.Background(), DrainTimeout)
 	defer cancel()
 	err := l.Close(ctx)

@@ -13,7 +13,7 @@ import (
 
 // problems returns the conditions that currently hold in all features.
 func (c *Core) problems() (list []condition.Problem) {
-	for _, f := range c.features() {
+	for _, f := range c.o.Features {
 		list = append(list, f.Problems()...)
 	}
 	return list
@@ -28,19 +28,20 @@ func (c *Core) notifications() []api.Notification {
 	return condition.Notifications(list)
 }
 
-// storageFeature reports the conditions of the storage.
-type storageFeature struct {
+// StorageProblems reports the conditions of the storage.
+type StorageProblems struct {
 	FeatureDefaults
 	db *engine.DB
 }
 
-func (f *storageFeature) Start(c *Core) error {
+// Start implements Feature.
+func (f *StorageProblems) Start(c *Core) error {
 	f.db = c.DB
 	return nil
 }
 
 // Problems implements Feature.
-func (f *storageFeature) Problems() []condition.Problem {
+func (f *StorageProblems) Problems() []condition.Problem {
 	stats := f.db.Stats()
 	return slices.Concat(diskProblems(&stats), retentionProblems(f.db, &stats), seriesLimitProblems(f.db))
 }

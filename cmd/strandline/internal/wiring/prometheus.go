@@ -6,37 +6,44 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 )
 
-// prometheusFeature serves the Prometheus HTTP API.
-type prometheusFeature struct {
+// API serves the Prometheus HTTP API.
+type API struct {
 	FeatureDefaults
 	*api.API
+	// Options has the program's limits, settings and administration. Start adds the connections to other components.
+	Options api.Options
 }
 
-func (f *prometheusFeature) Start(c *Core) error {
-	wal := c.DB.Stats().Log
-	o := &api.Options{
-		Routes:            c.HTTP.Routes(),
-		Version:           buildInfo(c.o.Version),
-		Notifications:     c.notifications,
-		ExternalLabels:    c.o.ExternalLabels,
-		Retention:         func() string { return FormatRetention(c.DB.Retention()) },
-		DownsampledBefore: c.DB.DownsampledBefore,
-		Corruptions:       wal.Damaged,
-		Replayed:          wal.Segments,
-		Blocks:            c.blocks,
-		Gatherer:          c.o.Registry,
+// Start implements Feature.
+func (f *API) Start(c *Core) error {
+	c.API = f
 
-		RenamedReplicaLabel: c.Labels.readReplicaLabel,
-		Budget:              c.o.Budget,
-		Clock:               c.o.Clock,
-		Logger:              c.o.Log,
-	}
+	wal := c.DB.Stats().Log
+	o := f.Options
+	o.Node = c.Node
+	o.Routes = c.HTTP.Routes()
+	o.Version = buildInfo(c.o.Version)
+	o.Notifications = c.notifications
+	o.ExternalLabels = c.o.ExternalLabels
+	o.Retention = func() string { return FormatRetention(c.DB.Retention()) }
+	o.DownsampledBefore = c.DB.DownsampledBefore
+	o.Corruptions = wal.Damaged
+	o.Replayed = wal.Segments
+	o.Blocks = c.blocks
+	o.Gatherer = c.o.Registry
+	o.RenamedReplicaLabel = c.Labels.readReplicaLabel
+	o.Budget = c.o.Budget
+	o.Clock = c.Clock
+	o.Logger = c.o.Log
+
 	// The rules start later, but before the first request.
 	o.InView = func(ctx context.Context, p api.Params) (context.Context, string, []string, error) {
 		return c.Rules.previews.InView(ctx, p)
 	}
-	f.API = api.New(c.Reader, c.Query, extend(c.ext.API, o))
+
+	f.API = api.New(c.Reader, c.Query, &o)
 	return nil
 }
 
-func (f *prometheusFeature) Stop() error { return f.Close() }
+// Stop implements Feature.
+func (f *API) Stop() error { return f.Close() }

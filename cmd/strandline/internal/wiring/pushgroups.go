@@ -4,30 +4,32 @@ import (
 	"context"
 
 	"github.com/strandline-db/strandline/server/pushgroups"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
-// pushFeature keeps the groups of Pushgateway clients, and repeats their samples.
-type pushFeature struct {
+// PushGroups keeps the groups of Pushgateway clients, and repeats their samples. It must precede Rules, whose first
+// evaluation needs them.
+type PushGroups struct {
 	FeatureDefaults
 	*pushgroups.Service
-	isStandalone bool
+	// IsTeamRemoved is optional; see pushgroups.Options.
+	IsTeamRemoved func(id string) bool
 }
 
-func (f *pushFeature) Start(c *Core) error {
-	o := extend(c.ext.Pushes, &pushgroups.Options{
-		Records: c.documents(), Appender: c.Ingest.WithDrops(c.Arrivals.Observing(c.documents())),
-		Relabeler: c.Ingest, Lookback: c.o.Lookback, Clock: c.o.Clock, Logger: c.o.Log})
-
+// Start implements Feature.
+func (f *PushGroups) Start(c *Core) error {
 	f.Service = c.Pushes
-	f.isStandalone = o.Cluster == nil
-	f.Open(*o)
+	f.Open(pushgroups.Options{
+		Records: c.documents(), Appender: c.Ingest.WithDrops(c.Arrivals.Observing(c.documents())), Relabeler: c.Ingest,
+		Node: c.Node, IsTeamRemoved: f.IsTeamRemoved, Lookback: c.o.Lookback, Clock: c.Clock, Logger: c.o.Log})
 	return nil
 }
 
-func (f *pushFeature) StartTasks(c *Core) (stop func()) {
+// StartTasks implements Feature.
+func (f *PushGroups) StartTasks(c *Core) (stop func()) {
 	// After a downtime, the first query must find the groups. A cluster node cannot wait for that, because it may have no quorum.
-	if f.isStandalone && c.ext.CheckWrite() == nil {
+	if !topology.InCluster(c.Node) && c.Node.CheckWrite() == nil {
 		_, _ = f.Repeat(context.Background()) // Run retries it, and logs the error.
 	}
-	return Background(func(ctx context.Context) { c.ext.WhileActive(ctx, f.Run) })
+	return Background(func(ctx context.Context) { topology.WhileActive(ctx, c.Node, f.Run) })
 }

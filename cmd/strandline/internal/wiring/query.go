@@ -13,11 +13,27 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// StartQueries creates the reader and the query engine that all features share. stored reads all shards, including remote
-// ones. The Core takes ownership of db, so the caller must call Close if StartQueries fails.
-func (c *Core) StartQueries(db *engine.DB, stored model.Reader, o *query.Options) (err error) {
-	c.DB = db
-	c.stored = stored
+// Data is the open storage, and the access to the shards of other nodes.
+type Data struct {
+	DB     *engine.DB
+	Stored model.Reader // of all shards, without HA deduplication
+	// Feeder reports the new samples of all shards to live queries, and FeedReader reads the replicas that it follows.
+	Feeder     model.Feeder
+	FeedReader model.Reader
+}
+
+// LocalData returns the Data of a standalone server.
+func LocalData(db *engine.DB) Data {
+	return Data{DB: db, Stored: db.Reader(), Feeder: db, FeedReader: db}
+}
+
+// StartQueries creates the reader and the query engine that all features share. The Core takes ownership of data.DB, so the
+// caller must call Close if StartQueries fails.
+func (c *Core) StartQueries(data Data, o *query.Options) (err error) {
+	c.Data = data
+	db := data.DB
+	stored := data.Stored
+
 	c.Labels.open(db, stored)
 	c.Outages = &rules.Outages{Tolerance: c.o.OutageTolerance, Grace: c.o.GracePeriod}
 	c.Ingest.ReportEstimates(stored, db.DownsampledBefore)

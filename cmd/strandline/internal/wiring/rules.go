@@ -1,15 +1,19 @@
 package wiring
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/alerts"
 	"github.com/strandline-db/strandline/server/alerts/relay"
@@ -20,11 +24,44 @@ import (
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
-// ruleFeature evaluates rules and sends alert notifications.
-type ruleFeature struct {
+// RuleSettings are the program's values for the rules and their notifications. All are optional, and rules.Options or
+// alerts.Options describes those without a comment.
+type RuleSettings struct {
+	// Isolated keeps this node from evaluating rules and calling webhooks.
+	Isolated bool
+	// NotEvaluated is the warning in the lists of rules and alerts of a node that is not active.
+	NotEvaluated string
+	// StateBytes limits the state of the rules. QueueBytes limits the alerts that wait for Alertmanager.
+	StateBytes, QueueBytes int64
+
+	ExternalURL      *url.URL
+	ResendDelay      time.Duration
+	TenantLabel      string
+	MaxSubscriptions int
+	WebhookPolicy    webhook.Policy
+	WebhookDialer    webhook.Dialer
+
+	// Notifier receives the alerts instead of the Alertmanagers.
+	Notifier rules.Notifier
+	// Prioritize marks the context of a read for a rule, so that other nodes serve it from their reserve for rules.
+	Prioritize func(context.Context) context.Context
+
+	TeamDiffers    func(team string) bool
+	Starting       func() bool
+	SkippedTargets func() []labels.Labels
+	StandbyRules   func() []rules.Spec
+	Partial        *rules.Partial
+}
+
+// Rules evaluates rules and sends alert notifications.
+type Rules struct {
 	FeatureDefaults
+	Settings RuleSettings
+
+	// Start sets these.
 	Manager   *rules.Manager
 	Catalog   *rules.Catalog
 	API       *rules.API
@@ -33,44 +70,58 @@ type ruleFeature struct {
 	Alerts    *alerts.Service
 	Backfills *rules.Backfills
 	previews  *rules.Previews
+	db        *engine.DB
 
 	// stopWatch stops the detection of outages. It is nil until that has started.
 	stopWatch func()
 }
 
 // Routes implements server.Feature.
-func (r *ruleFeature) Routes() []api.Route {
+func (r *Rules) Routes() []api.Route {
 	return slices.Concat(r.API.Routes(), r.Alerts.Routes(), rules.Ruler{Catalog: r.Catalog}.Routes(), r.Backfills.Routes(), r.previews.Routes())
 }
 
 // Calls implements Feature.
-func (r *ruleFeature) Calls() []httpjson.CallHandler { return r.API.Calls() }
+func (r *Rules) Calls() []httpjson.CallHandler { return append(r.API.Calls(), handleCutoff(r.db)) }
 
 // Start starts the rule manager, which has no rules and no Alertmanagers until the program passes them to Catalog and Sender.
-func (r *ruleFeature) Start(c *Core) (err error) {
+func (r *Rules) Start(c *Core) (err error) {
+	c.Rules = r
+	r.db = c.DB
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.Drain())
 		}
 	}()
-	if err := r.startManager(c); err != nil {
+
+	s := &r.Settings
+	node := c.Node
+	if s.Isolated {
+		node = isolatedNode{node}
+	}
+	if err := r.startManager(c, node); err != nil {
 		return err
 	}
 
-	catalog := extend(c.ext.Catalog, &rules.CatalogOptions{Store: c.documents(), Kinds: []rules.Kind{slo.Kind()},
+	catalog := rules.CatalogOptions{Store: c.documents(), Kinds: []rules.Kind{slo.Kind()}, TenantLabel: s.TenantLabel,
 		SetOwners:     func(owners []*auth.Owner) { c.HTTP.Authenticator().SetStoredOwners(owners) },
-		Alertmanagers: r.Sender.URLs, Audit: c.Audit})
-	r.Catalog = rules.NewCatalog(r.Manager, *catalog)
+		WebhookPolicy: s.WebhookPolicy, Audit: c.Audit}
+	if s.Notifier == nil { // Otherwise, saving an alert would warn that nobody will be notified.
+		catalog.Alertmanagers = r.Sender.URLs
+	}
+	r.Catalog = rules.NewCatalog(r.Manager, catalog)
 	r.previews = rules.NewPreviews(r.Manager, c.Query)
 	r.previews.Catalog = r.Catalog
 	r.API = rules.NewAPI(r.Manager, c.Query.Parser(), r.Sender.URLs)
 	r.API.DroppedAlertmanagers = r.Sender.DroppedURLs
+	r.API.NotEvaluated = s.NotEvaluated
 
-	subscriptions := &alerts.Options{Store: c.documents(), Query: rules.EngineQuery(c.Query, "alerts"), Parser: c.Query.Parser(),
+	subscriptions := &alerts.Options{Store: c.documents(), Query: s.Query(c.Query, "alerts"), Parser: c.Query.Parser(),
 		Manager: r.Manager, Catalog: r.Catalog, AccessOf: c.HTTP.AccessOf,
-		Webhook: webhook.Options{Policy: catalog.WebhookPolicy, Logger: c.o.Log, Registerer: c.o.Registry},
-		Clock:   c.o.Clock, Logger: c.o.Log, Audit: c.Audit, Registerer: c.o.Registry}
-	if r.Alerts, err = alerts.New(extend(c.ext.Alerts, subscriptions)); err != nil {
+		Node: node, TeamDiffers: s.TeamDiffers, MaxSubscriptions: s.MaxSubscriptions,
+		Webhook: webhook.Options{Policy: s.WebhookPolicy, Dialer: s.WebhookDialer, Logger: c.o.Log, Registerer: c.o.Registry},
+		Clock:   c.Clock, Logger: c.o.Log, Audit: c.Audit, Registerer: c.o.Registry}
+	if r.Alerts, err = alerts.New(subscriptions); err != nil {
 		return err
 	}
 
@@ -82,22 +133,26 @@ func (r *ruleFeature) Start(c *Core) (err error) {
 }
 
 // startManager starts the sender of notifications, the rule manager and the detection of outages.
-func (r *ruleFeature) startManager(c *Core) (err error) {
-	sender := &alertmanager.Options{Clock: c.o.Clock, Logger: c.o.Log, Registerer: c.o.Registry}
-	if r.Sender, err = alertmanager.New(extend(c.ext.Sender, sender)); err != nil {
+func (r *Rules) startManager(c *Core, node topology.Node) (err error) {
+	s := &r.Settings
+	sender := &alertmanager.Options{QueueBytes: s.QueueBytes, Clock: c.Clock, Logger: c.o.Log, Registerer: c.o.Registry}
+	if r.Sender, err = alertmanager.New(sender); err != nil {
 		return err
 	}
 
-	r.Relay = relay.New(relay.Options{Store: c.documents(), Clock: c.o.Clock, Logger: c.o.Log})
+	r.Relay = relay.New(relay.Options{Store: c.documents(), Clock: c.Clock, Logger: c.o.Log})
 
-	o := &rules.Options{Query: rules.EngineQuery(c.Query, "rules"), Queryable: c.Query.Queryable(),
-		Appender: c.Ingest.WithDrops(c.documents()), Store: c.documents(), StateDir: c.o.Dir, Notifier: r.Sender, Relay: r.Relay,
-		Budget: c.o.Budget, AccessOf: c.HTTP.AccessOf, Quotas: c.HTTP.Quotas(), ExternalLabels: c.o.ExternalLabels,
+	o := &rules.Options{
+		Node: node, SyncTimeout: c.o.QueryTimeout, Partial: s.Partial, StandbyRules: s.StandbyRules,
+		Query: s.Query(c.Query, "rules"), Queryable: s.queryable(c.Query), Budget: c.o.Budget,
+		Appender: c.RuleAppender(), Store: c.documents(), StateDir: c.o.Dir, StateBytes: s.StateBytes,
+		Notifier: cmp.Or[rules.Notifier](s.Notifier, r.Sender), Relay: r.Relay, ResendDelay: s.ResendDelay,
+		ExternalURL: s.ExternalURL, ExternalLabels: c.o.ExternalLabels,
+		AccessOf: c.HTTP.AccessOf, TeamDiffers: s.TeamDiffers, Quotas: c.HTTP.Quotas(),
 		Outages: c.Outages, OutageTolerance: c.o.OutageTolerance, Arrivals: c.Arrivals, RepairWindow: c.o.RepairWindow,
-		Gatherer: c.o.Registry, Target: c.Target(), SenderOf: c.Senders.SenderOf,
-		Clock: c.o.Clock, Logger: c.o.Log, Registerer: c.o.Registry}
-	if err := c.ext.Rules(o); err != nil {
-		return err
+		Starting: s.Starting, SkippedTargets: s.SkippedTargets, SenderOf: c.Senders.SenderOf,
+		Gatherer: c.o.Registry, Target: c.Target(),
+		Clock: c.Clock, Logger: c.o.Log, Registerer: c.o.Registry,
 	}
 	if r.Manager, err = rules.New(o); err != nil {
 		return err
@@ -107,13 +162,14 @@ func (r *ruleFeature) startManager(c *Core) (err error) {
 		if c.DB.Stats().ReadOnly {
 			return model.ErrReadOnly
 		}
-		return c.ext.CheckCluster(ctx, o)
+		return r.Manager.CheckCluster(ctx)
 	}
-	r.stopWatch = Background(func(ctx context.Context) { c.Outages.Watch(ctx, c.o.Clock, checkStorage) })
+	r.stopWatch = Background(func(ctx context.Context) { c.Outages.Watch(ctx, c.Clock, node, checkStorage) })
 	return nil
 }
 
-func (r *ruleFeature) StartTasks(*Core) (stop func()) {
+// StartTasks implements Feature.
+func (r *Rules) StartTasks(*Core) (stop func()) {
 	stopTasks := Background(r.Catalog.Run, func(ctx context.Context) { r.Relay.Run(ctx, r.Alerts.Dispatcher()) })
 	return func() {
 		r.Backfills.Close()
@@ -123,7 +179,7 @@ func (r *ruleFeature) StartTasks(*Core) (stop func()) {
 
 // suspended describes each stored group, SLO and subscription that this node cannot evaluate, for example after a change
 // of promql-features or the removal of a team.
-func (r *ruleFeature) suspended() (list []string) {
+func (r *Rules) suspended() (list []string) {
 	for _, d := range r.Catalog.Suspended() {
 		list = append(list, fmt.Sprintf("%s: %.300s", d.ID, r.Catalog.Problem(d)))
 	}
@@ -134,7 +190,7 @@ func (r *ruleFeature) suspended() (list []string) {
 }
 
 // Problems reports the stored rules that this node cannot evaluate, alerts that it cannot deliver, and unrepaired results.
-func (r *ruleFeature) Problems() []condition.Problem {
+func (r *Rules) Problems() []condition.Problem {
 	list := append(deliveryProblems(r.Sender.Problem()), condition.RuleResultsOutdated.From(r.Backfills.Notifications())...)
 	suspended := r.suspended()
 	if len(suspended) == 0 {
@@ -145,7 +201,7 @@ func (r *ruleFeature) Problems() []condition.Problem {
 }
 
 // Drain stops all evaluations, and sends the queued notifications.
-func (r *ruleFeature) Drain() error {
+func (r *Rules) Drain() error {
 	var errs []error
 	if r.stopWatch != nil {
 		r.stopWatch()
@@ -169,3 +225,12 @@ func deliveryProblems(cause string) []condition.Problem {
 	}
 	return []condition.Problem{condition.AlertsNotSent.WithRemedy(fmt.Sprintf("This server cannot deliver alerts: %s.", cause), time.Now())}
 }
+
+// isolatedNode is the node of the rules of an isolated server.
+type isolatedNode struct{ topology.Node }
+
+// Active implements topology.Node.
+func (isolatedNode) Active() bool { return false }
+
+// Work implements topology.Node. The node must not offer its groups to the cluster, because it would not evaluate those that it is granted.
+func (isolatedNode) Work(topology.Kind) topology.Lease { return topology.SoleLease{} }

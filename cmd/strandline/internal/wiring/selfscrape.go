@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 const (
@@ -24,25 +25,20 @@ const (
 func (c *Core) Instance() string { return cmp.Or(c.Addr, embeddedInstance) }
 
 // Target returns the labels that are added to the server's own metrics.
-func (c *Core) Target() labels.Labels { return c.newSelfScrape().Target() }
+func (c *Core) Target() labels.Labels { return c.newScrape("", nil, nil).Target() }
 
 // newScrape returns a scrape of this process. job is "" for the server's own metrics.
 func (c *Core) newScrape(job string, g prometheus.Gatherer, a server.Appender) *server.SelfScrape {
-	return extend(c.ext.Scrape, &server.SelfScrape{Job: job, Instance: c.Instance(), Gatherer: g, Appender: a,
-		Interval: c.o.ScrapeInterval, Storage: c.Query.Queryable(), Lookback: c.o.Lookback, Clock: c.o.Clock, Logger: c.o.Log})
-}
-
-// newSelfScrape returns the scrape of the server's own metrics.
-func (c *Core) newSelfScrape() *server.SelfScrape {
-	return c.newScrape("", c.o.Registry, c.Ingest.WithDrops(c.Arrivals.Observing(urgentAppender{c.DB})))
+	return &server.SelfScrape{Job: job, Instance: c.Instance(), Node: c.Node, Gatherer: g, Appender: a,
+		Interval: c.o.ScrapeInterval, Storage: c.Query.Queryable(), Lookback: c.o.Lookback, Clock: c.Clock, Logger: c.o.Log}
 }
 
 // newHostScrape returns the scrape of Options.Gatherer. It is separate from the self-scrape, so that a slow collector
 // cannot delay the server's own metrics, and so that the program's series are subject to all limits. ctx is canceled when
-// the server stops.
-func (c *Core) newHostScrape(ctx context.Context) *server.SelfScrape {
+// the server stops. omitProcess omits the metrics of the process that the self-scrape has too.
+func (c *Core) newHostScrape(ctx context.Context, omitProcess bool) *server.SelfScrape {
 	var g prometheus.Gatherer = &timedGatherer{next: c.o.Gatherer}
-	if c.o.StoreOwnMetrics {
+	if omitProcess {
 		g = withoutProcessMetrics(g, c.o.Registry)
 	}
 
@@ -52,20 +48,29 @@ func (c *Core) newHostScrape(ctx context.Context) *server.SelfScrape {
 	return scrape
 }
 
-// selfScrapeFeature periodically stores the metrics of the server, and those of the program that embeds it.
-type selfScrapeFeature struct{ FeatureDefaults }
+// SelfScrape periodically stores the metrics of the server, and those of the program that embeds it. It should be early in the
+// list, so that it records the shutdown of the other features.
+type SelfScrape struct {
+	FeatureDefaults
+	// WrapOwn, if set, enables the scrape of Options.Registry with job="strandline", and wraps its Appender.
+	WrapOwn func(server.Appender) server.Appender
+}
 
-func (selfScrapeFeature) StartTasks(c *Core) (stop func()) {
+// StartTasks implements Feature.
+func (f SelfScrape) StartTasks(c *Core) (stop func()) {
 	if c.o.ScrapeInterval == 0 {
 		return func() {}
 	}
 
 	var tasks []func(context.Context)
-	if c.o.StoreOwnMetrics {
-		tasks = append(tasks, func(ctx context.Context) { c.ext.WhileActive(ctx, c.newSelfScrape().Run) })
+	storesOwn := f.WrapOwn != nil
+	if storesOwn {
+		appender := f.WrapOwn(c.Ingest.WithDrops(c.Arrivals.Observing(urgentAppender{c.DB})))
+		scrape := c.newScrape("", c.o.Registry, appender)
+		tasks = append(tasks, func(ctx context.Context) { topology.WhileActive(ctx, c.Node, scrape.Run) })
 	}
 	if c.o.Gatherer != nil {
-		tasks = append(tasks, func(ctx context.Context) { c.ext.WhileActive(ctx, c.newHostScrape(ctx).Run) })
+		tasks = append(tasks, func(ctx context.Context) { topology.WhileActive(ctx, c.Node, c.newHostScrape(ctx, storesOwn).Run) })
 	}
 	return Background(tasks...)
 }

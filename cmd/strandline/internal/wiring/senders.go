@@ -4,15 +4,17 @@ import (
 	"context"
 
 	"github.com/strandline-db/strandline/server/senders"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
-// senderFeature reports the senders that have stopped without stale markers.
-type senderFeature struct {
+// Senders reports the senders that have stopped without stale markers.
+type Senders struct {
 	FeatureDefaults
 	*senders.Service
 }
 
-func (f *senderFeature) Start(c *Core) error {
+// Start implements Feature.
+func (f *Senders) Start(c *Core) error {
 	f.Service = c.Senders
 	f.Open(senders.Storage{
 		Records:     c.documents(),
@@ -22,6 +24,7 @@ func (f *senderFeature) Start(c *Core) error {
 	return c.o.Registry.Register(f.Collector())
 }
 
-func (f *senderFeature) StartTasks(c *Core) (stop func()) {
-	return Background(func(ctx context.Context) { c.ext.WhileActive(ctx, f.Run) })
+// StartTasks implements Feature.
+func (f *Senders) StartTasks(c *Core) (stop func()) {
+	return Background(func(ctx context.Context) { topology.WhileActive(ctx, c.Node, f.Run) })
 }

@@ -6,10 +6,12 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 )
 
-// sessionFeature enables login to the web UI, and closes the live connections of sessions that end.
-type sessionFeature struct{ FeatureDefaults }
+// Sessions enables login to the web UI, and closes the live connections of sessions that end. It should be early in
+// the list, so that users can log in while other tasks take time to stop.
+type Sessions struct{ FeatureDefaults }
 
-func (sessionFeature) StartTasks(c *Core) (stop func()) {
+// StartTasks implements Feature.
+func (Sessions) StartTasks(c *Core) (stop func()) {
 	sessions := auth.NewSessions(c.DB, nil)
 	c.HTTP.SetSessions(sessions)
 	hasUsers := c.HTTP.Authenticator() != nil

@@ -2,16 +2,19 @@ package wiring
 
 import "github.com/strandline-db/strandline/server/slo"
 
-// sloFeature reports and stores SLOs. The rule manager evaluates their rules.
-type sloFeature struct {
+// SLO reports and stores SLOs. The rule manager evaluates their rules, so it must follow Rules.
+type SLO struct {
 	FeatureDefaults
 	*slo.API
 }
 
-func (f *sloFeature) Start(c *Core) (err error) {
-	f.API, err = slo.NewAPI(c.Query, &slo.Options{Timeout: c.o.QueryTimeout, Clock: c.o.Clock, Registerer: c.o.Registry,
+// Start implements Feature.
+func (f *SLO) Start(c *Core) (err error) {
+	c.SLO = f
+	f.API, err = slo.NewAPI(c.Query, &slo.Options{Timeout: c.o.QueryTimeout, Clock: c.Clock, Registerer: c.o.Registry,
 		Storage: c.DB, Catalog: c.Rules.Catalog})
 	return err
 }
 
-func (f *sloFeature) Stop() error { return f.Close() }
+// Stop implements Feature.
+func (f *SLO) Stop() error { return f.Close() }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -36,17 +37,20 @@ func (c *Core) flush() error {
 // the repair of recorded series.
 func (c *Core) Appender() ingest.Appender { return c.Ingest.WithDrops(c.Arrivals.Observing(c.DB)) }
 
+// RuleAppender returns the way into the storage for the results of rules.
+func (c *Core) RuleAppender() rules.Appender { return c.Ingest.WithDrops(c.documents()) }
+
 // documentStore is the storage for the features whose records a standby receives, and must not change.
 type documentStore struct {
 	*engine.DB
-	ext *Extensions
+	o *Options
 }
 
-func (c *Core) documents() documentStore { return documentStore{c.DB, &c.ext} }
+func (c *Core) documents() documentStore { return documentStore{c.DB, &c.o} }
 
 // ChangeRecords implements model.RecordStore.
 func (d documentStore) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
-	if err := d.ext.CheckWrite(); err != nil {
+	if err := d.o.Node.CheckWrite(); err != nil {
 		return err
 	}
 	return d.DB.ChangeRecords(ctx, c)
@@ -55,11 +59,11 @@ func (d documentStore) ChangeRecords(ctx context.Context, c *model.RecordChange)
 // Append implements rules.Appender. It rejects the work that is in progress during a demotion, and the results of a
 // backfill that would be forwarded to another kind of system.
 func (d documentStore) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
-	if err := d.ext.CheckWrite(); err != nil {
+	if err := d.o.Node.CheckWrite(); err != nil {
 		return model.AppendResult{}, err
 	}
-	if model.IsHistory(ctx) {
-		if err := d.ext.CheckBackfill(b); err != nil {
+	if model.IsHistory(ctx) && d.o.CheckBackfill != nil {
+		if err := d.o.CheckBackfill(b); err != nil {
 			return model.AppendResult{}, err
 		}
 	}

@@ -230,7 +230,7 @@ func (s *StoreLabels) decideRenaming(ctx context.Context) (bool, error) {
 	}
 
 	// A store that uses the label usually has recent samples with it, which saves the search of its history.
-	for _, from := range []int64{s.o.Clock.Now().Add(-time.Hour).UnixMilli(), math.MinInt64} {
+	for _, from := range []int64{s.o.Node.Now().Add(-time.Hour).UnixMilli(), math.MinInt64} {
 		values, err := s.stored.LabelValues(ctx, model.OperatorReplicaLabel, &model.SelectRequest{MinT: from, MaxT: math.MaxInt64, LabelLimit: 1})
 		if err != nil {
 			return false, err

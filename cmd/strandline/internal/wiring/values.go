@@ -2,17 +2,31 @@ package wiring
 
 import "github.com/strandline-db/strandline/server/dash"
 
-// valuesFeature serves metric values as plain JSON.
-type valuesFeature struct {
+// Values serves metric values as plain JSON. It must follow API.
+type Values struct {
 	FeatureDefaults
 	*dash.Dash
+	// Options has the program's limits. Start adds the connections to other components.
+	Options dash.Options
 }
 
-func (f *valuesFeature) Start(c *Core) (err error) {
-	o := &dash.Options{Lookback: c.o.Lookback, Timeout: c.o.QueryTimeout, Budget: c.o.Budget, Fresh: c.API.Fresh,
-		Clock: c.o.Clock, Registerer: c.o.Registry, Logger: c.o.Log}
-	f.Dash, err = dash.New(c.Reader, c.Query, extend(c.ext.Values, o))
+// Start implements Feature.
+func (f *Values) Start(c *Core) (err error) {
+	c.Values = f
+
+	o := f.Options
+	o.Node = c.Node
+	o.Fresh = c.API.Fresh
+	o.Lookback = c.o.Lookback
+	o.Timeout = c.o.QueryTimeout
+	o.Budget = c.o.Budget
+	o.Clock = c.Clock
+	o.Registerer = c.o.Registry
+	o.Logger = c.o.Log
+
+	f.Dash, err = dash.New(c.Reader, c.Query, &o)
 	return err
 }
 
-func (f *valuesFeature) Stop() error { return f.Close() }
+// Stop implements Feature.
+func (f *Values) Stop() error { return f.Close() }

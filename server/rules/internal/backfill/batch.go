@@ -359,5 +359,5 @@ func (b *batch) write(ctx context.Context, out *model.Batch, written []*batchSer
 	if len(res.Rejected) > 0 {
 		b.warn("rejected", "some samples were rejected: "+res.Rejected[0].Err.Error())
 	}
-	return b.host.Sync(ctx, res.Applied)
+	return b.host.sync(ctx, res.Applied)
 }

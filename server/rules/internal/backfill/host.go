@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -27,14 +28,18 @@ type Host struct {
 	// Query runs an instant query as live evaluation does, on behalf of Client.
 	Query    func(ctx context.Context, expr string, t time.Time) (promql.Vector, Estimates, error)
 	Appender Appender
-	// Sync waits until this node sees all earlier samples, and those of applied.
-	Sync  func(ctx context.Context, applied model.Applied) error
-	Store model.RecordStore
-	// SyncStore waits until Store and Groups reflect all earlier changes on any node.
-	SyncStore func(context.Context) error
-	Budget    *budget.Budget
-	Clock     clock.Clock
-	Logger    *slog.Logger
+	// Node.SyncMetadata makes Store and Groups reflect all earlier changes on any node.
+	Node        topology.Node
+	SyncTimeout time.Duration // of the wait for earlier samples
+	Store       model.RecordStore
+	Budget      *budget.Budget
+	Clock       clock.Clock
+	Logger      *slog.Logger
+}
+
+// sync waits until this node sees all earlier samples, and those of applied.
+func (h *Host) sync(ctx context.Context, applied model.Applied) error {
+	return topology.SyncSamples(ctx, h.Node, applied, h.SyncTimeout)
 }
 
 // Estimates are the annotations of a query about downsampled data.

@@ -127,7 +127,7 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 		return nil
 	}
 	// Otherwise, this could undo a recomputation that another node runs for a newer version of the rule.
-	if err := withTimeout(b.host.SyncStore); err != nil {
+	if err := withTimeout(b.host.Node.SyncMetadata); err != nil {
 		return err
 	}
 	return b.group.checkUnchanged()

@@ -76,7 +76,7 @@ func (s *Service) List(request context.Context) []Status {
 
 // Get returns the status of one of the backfills of List.
 func (s *Service) Get(request context.Context, id string) (*Status, error) {
-	if err := withTimeout(s.host.SyncStore); err != nil { // it may have been started on another node
+	if err := withTimeout(s.host.Node.SyncMetadata); err != nil { // it may have been started on another node
 		return nil, err
 	}
 	for _, status := range s.List(request) {
@@ -97,7 +97,7 @@ func (s *Service) Cancel(request context.Context, id string) (*Status, error) {
 
 // Start plans the backfill for the Request in the body, and runs it in the background with the quotas of the request.
 func (s *Service) Start(rc *fasthttp.RequestCtx) (*Status, error) {
-	if err := withTimeout(s.host.SyncStore); err != nil { // the rules may have been saved on another node
+	if err := withTimeout(s.host.Node.SyncMetadata); err != nil { // the rules may have been saved on another node
 		return nil, err
 	}
 

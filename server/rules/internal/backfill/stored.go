@@ -21,7 +21,7 @@ import (
 // findStored marks the steps that already have a result. Samples that were imported or recorded by another group
 // have other timestamps.
 func (b *batch) findStored(ctx context.Context) error {
-	if err := b.host.Sync(ctx, nil); err != nil {
+	if err := b.host.sync(ctx, nil); err != nil {
 		return err
 	}
 	ctx, read, err := b.host.Budget.Admit(ctx, budget.Request{})

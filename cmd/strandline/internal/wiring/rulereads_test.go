@@ -1,4 +1,4 @@
-package app
+package wiring
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -24,14 +23,15 @@ func (markReporter) SelectStreams(ctx context.Context, _ []*model.SelectRequest,
 }
 
 func TestReadsOfRulesAreMarked(t *testing.T) {
+	s := RuleSettings{Prioritize: rpc.WithRule}
 	q, err := query.New(markReporter{}, &query.Options{})
 	require.NoError(t, err)
 	_, err = q.Instant(t.Context(), "sum(up)", time.Unix(1, 0), query.QueryOptions{})
 	require.ErrorContains(t, err, "rule: false")
-	_, err = ruleQuery(rules.EngineQuery(q, "rules"))(t.Context(), "sum(up)", time.Unix(1, 0))
+	_, err = s.Query(q, "rules")(t.Context(), "sum(up)", time.Unix(1, 0))
 	require.ErrorContains(t, err, "rule: true")
 
-	querier, err := ruleQueryable{q.Queryable()}.Querier(0, 1)
+	querier, err := s.queryable(q).Querier(0, 1)
 	require.NoError(t, err)
 	set := querier.Select(t.Context(), false, nil, labels.MustNewMatcher(labels.MatchEqual, "__name__", "up"))
 	require.False(t, set.Next())
