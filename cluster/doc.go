@@ -81,11 +81,13 @@
 //
 // # Rules for the code
 //
-//  1. This package reads and rewrites operations only through package engine, which knows their encoding.
-//  2. Files are accessed only through engine and wal, and the network is an interface, so that tests
+//  1. This package reads and rewrites operations only through packages shard and engine, which know their encoding.
+//  2. Files are accessed only through engine, shard and wal, and the network is an interface, so that tests
 //     can inject faults into both.
 //  3. Goroutines block only on channels and timers, never on a mutex whose holder is blocked. That
 //     would stop the clock in tests that use virtual time.
+//  4. Entries and snapshots reach a shard only through engine.Replica, which also updates the WAL and the continuous
+//     backup. Other operations, such as flushes and offers, use the shard.Shard directly.
 //
 // All exported methods are safe for concurrent use.
 package cluster

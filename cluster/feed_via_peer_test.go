@@ -25,7 +25,7 @@ func TestLiveViaPeer(t *testing.T) {
 		c.await("another that leads a shard with series", func() error {
 			n := c.nodes[isolated].node
 			for i := range n.replicas.Len() {
-				names, err := n.replicas.Reader([]int{i}).LabelNames(t.Context(), everything())
+				names, err := n.replicas.ReaderOf(model.Layout{}, []int{i}).LabelNames(t.Context(), everything())
 				if leader := n.leaders.localName(uint64(i)); leader != "" && leader != isolated && len(names) > 0 {
 					unheard = leader
 					return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 )
@@ -81,7 +81,7 @@ func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
 	g.cached = raftlog.NewCached(g.store, n.cacheBytes)
 	g.snaps = &snapshots{m: m, log: g.store, cutOverruled: g.cutOverruled}
 	g.trans = transport.New(g.ctx, n.transportHost(), id, g, g.store)
-	g.join, g.check = engine.JoinPayload, engine.Admit
+	g.join, g.check = shard.JoinPayload, shard.Admit
 	g.fingerprints.Charge = n.replicas.ChargeSeriesMemory
 	return g
 }

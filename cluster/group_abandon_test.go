@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // TestAbandon: a replica that ends answers every proposal that waits in it, each once.
@@ -33,7 +33,7 @@ func TestAbandon(t *testing.T) {
 			propose := func() {
 				answers.Add(1)
 				var once atomic.Bool
-				g.submit(&proposal{stamp: stamp{term: g.raft.CurrentTerm()}, op: op, done: func(uint64, engine.Result, error) {
+				g.submit(&proposal{stamp: stamp{term: g.raft.CurrentTerm()}, op: op, done: func(uint64, shard.Result, error) {
 					if !once.CompareAndSwap(false, true) {
 						twice.Add(1)
 						return

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -22,10 +23,10 @@ type fsm struct {
 	ctx                 context.Context // of the replica's life here: an install takes long, and ends with it
 	machine             machine
 	fail                func(error)
-	hashAtMark          func(index uint64, data []byte) error    // takes a mark; see repair_marks.go
-	applySplit          func(*raft.Log, *engine.Partition) error // see split_replica.go
-	rejectDivergedState func(theirs *engine.Mark) error          // whether a leader's state may replace this one; see repair_diverged.go
-	installing          atomic.Bool                              // a state that comes from another node
+	hashAtMark          func(index uint64, data []byte) error   // takes a mark; see repair_marks.go
+	applySplit          func(*raft.Log, *shard.Partition) error // see split_replica.go
+	rejectDivergedState func(theirs *shard.Mark) error          // whether a leader's state may replace this one; see repair_diverged.go
+	installing          atomic.Bool                             // a state that comes from another node
 	mu                  struct {
 		sync.Mutex
 		index, term uint64                // of the last entry that came by
@@ -87,12 +88,12 @@ func (f *fsm) applyCommand(l *raft.Log) (any, error) {
 	if wire.IsMark(l.Data) {
 		return nil, f.hashAtMark(l.Index, l.Data)
 	}
-	p, err := engine.ParseSplit(l.Data)
-	if p != nil {
+	if shard.IsSplit(l.Data) {
+		p, err := shard.ParseSplit(l.Data)
+		if err != nil {
+			return nil, err
+		}
 		return nil, f.applySplit(l, p)
-	}
-	if err != nil {
-		return nil, err
 	}
 	return f.machine.apply(l.Index, l.Data)
 }
@@ -205,7 +206,7 @@ type fsmCut struct {
 // postpones the snapshot. Any other failure stops the node.
 func (c *fsmCut) Persist(s raft.SnapshotSink) error {
 	switch err := c.c.persist(s.(*sink).at); {
-	case errors.Is(err, engine.ErrSuperseded), errors.Is(err, engine.ErrNoSpace):
+	case errors.Is(err, shard.ErrSuperseded), errors.Is(err, engine.ErrNoSpace):
 		return err
 	case err != nil:
 		c.f.fail(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -22,40 +23,41 @@ type shardMachine struct {
 	storage *storage
 	id      uint64
 	r       *engine.Replica
+	s       *shard.Shard
 }
 
 func (m *shardMachine) apply(index uint64, data []byte) (any, error) { return m.r.Apply(index, data) }
 
-func (m *shardMachine) freeze() cut { return &shardCut{m: m, c: m.r.Freeze()} }
+func (m *shardMachine) freeze() cut { return &shardCut{m: m, c: m.s.Freeze()} }
 
 // shardCut is a frozen generation of the head.
 type shardCut struct {
 	m    *shardMachine
-	c    *engine.FrozenHead
+	c    *shard.FrozenHead
 	done bool
 }
 
-func (c *shardCut) persist(at engine.Mark) error {
+func (c *shardCut) persist(at shard.Mark) error {
 	c.done = true
-	return c.m.r.Persist(c.m.storage.ctx, c.c, at)
+	return c.m.s.Persist(c.m.storage.ctx, c.c, at)
 }
 
 func (c *shardCut) release() {
 	if !c.done {
-		c.m.r.Unfreeze(c.c)
+		c.m.s.Unfreeze(c.c)
 	}
 }
 
-func (m *shardMachine) mark() (engine.Mark, bool) {
-	x := m.r.Manifest()
+func (m *shardMachine) mark() (shard.Mark, bool) {
+	x := m.s.Manifest()
 	return x.Mark(), len(x.Configuration) > 0
 }
 
 // offer's data: the node to fetch blocks from, behind its length, and the engine's offer.
-func (m *shardMachine) offer() ([]byte, engine.Mark, func(), error) {
-	o, err := m.r.Offer(m.storage.ctx)
+func (m *shardMachine) offer() ([]byte, shard.Mark, func(), error) {
+	o, err := m.s.Offer(m.storage.ctx)
 	if err != nil {
-		return nil, engine.Mark{}, nil, err
+		return nil, shard.Mark{}, nil, err
 	}
 	release := func() {
 		if err := o.Release(); err != nil {
@@ -65,15 +67,15 @@ func (m *shardMachine) offer() ([]byte, engine.Mark, func(), error) {
 	return append(wire.PutBytes(nil, m.storage.opts.Name), o.Data...), o.Manifest.Mark(), release, nil
 }
 
-func (m *shardMachine) terms(data []byte) ([]engine.TermStart, error) {
+func (m *shardMachine) terms(data []byte) ([]shard.TermStart, error) {
 	d := wire.Decode(data)
 	if d.Bytes(); d.Bad {
 		return nil, rpc.ErrMessage
 	}
-	return engine.OfferedTerms(d.B)
+	return shard.OfferedTerms(d.B)
 }
 
-func (m *shardMachine) restore(ctx context.Context, at engine.Mark, data []byte) error {
+func (m *shardMachine) restore(ctx context.Context, at shard.Mark, data []byte) error {
 	d := wire.Decode(data)
 	from := string(d.Bytes())
 	if d.Bad {
@@ -97,7 +99,7 @@ func (m *shardMachine) fetch(dst, req []byte) ([]byte, error) {
 	if err := d.End(); err != nil {
 		return nil, err
 	}
-	return m.r.ReadBlock(dst, name, int64(off), int(min(n, maxFetch)))
+	return m.s.ReadBlock(dst, name, int64(off), int(min(n, maxFetch)))
 }
 
 // metaMachine replicates the metadata of metrics and the records. Its state lies in
@@ -146,7 +148,7 @@ func (m *metaMachine) store(index uint64, mds []model.Metadata, changes []model.
 	if err != nil {
 		return nil, fmt.Errorf("metadata entry: %w", err)
 	}
-	out := make([]engine.Result, len(of))
+	out := make([]shard.Result, len(of))
 	for i, k := range of {
 		if k >= 0 {
 			out[i] = results[k]
@@ -161,15 +163,15 @@ type metaCut metaMachine
 
 // metaMark is what metaMarkName holds: a cut, and a revision that its state has come to.
 type metaMark struct {
-	engine.Mark
+	shard.Mark
 	Revision uint64 `json:"revision,omitempty"` // 0: of an earlier version
 }
 
-func (c *metaCut) persist(at engine.Mark) error {
+func (c *metaCut) persist(at shard.Mark) error {
 	c.storage.metaMarking.Lock()
 	defer c.storage.metaMarking.Unlock()
 	if last, ok := (*metaMachine)(c).mark(); ok && at.Applied < last.Applied {
-		return engine.ErrSuperseded
+		return shard.ErrSuperseded
 	}
 	b, err := json.Marshal(&metaMark{at, c.r.Revision()})
 	if err != nil {
@@ -181,21 +183,21 @@ func (c *metaCut) persist(at engine.Mark) error {
 func (*metaCut) release() {}
 
 // mark returns the last cut; none if the state that it covers is lost, see dropLost.
-func (m *metaMachine) mark() (_ engine.Mark, ok bool) {
+func (m *metaMachine) mark() (_ shard.Mark, ok bool) {
 	var at metaMark
 	b, err := vfs.ReadFile(m.storage.opts.FS, path.Join(m.storage.opts.Dir, metaMarkName))
 	if errors.Is(err, fs.ErrNotExist) {
-		return engine.Mark{}, false
+		return shard.Mark{}, false
 	}
 	if err == nil {
 		err = json.Unmarshal(b, &at)
 	}
 	if err != nil {
 		m.storage.fail(fmt.Errorf("%s: %w", metaMarkName, err))
-		return engine.Mark{}, false
+		return shard.Mark{}, false
 	}
 	if m.r.Revision() < at.Revision {
-		return engine.Mark{}, false
+		return shard.Mark{}, false
 	}
 	return at.Mark, true
 }
@@ -218,10 +220,10 @@ func (st *storage) emptyMeta() error {
 // metaOffer is an offer's data.
 type metaOffer struct {
 	engine.MetaImage
-	Terms []engine.TermStart `json:"terms,omitempty"`
+	Terms []shard.TermStart `json:"terms,omitempty"`
 }
 
-func (m *metaMachine) offer() ([]byte, engine.Mark, func(), error) {
+func (m *metaMachine) offer() ([]byte, shard.Mark, func(), error) {
 	at, ok := m.mark()
 	if !ok {
 		return nil, at, nil, fs.ErrNotExist
@@ -230,7 +232,7 @@ func (m *metaMachine) offer() ([]byte, engine.Mark, func(), error) {
 	return b, at, func() {}, err
 }
 
-func (*metaMachine) terms(data []byte) ([]engine.TermStart, error) {
+func (*metaMachine) terms(data []byte) ([]shard.TermStart, error) {
 	var o metaOffer
 	if err := json.Unmarshal(data, &o); err != nil {
 		return nil, fmt.Errorf("failed to load the metadata from another node: %w", err)
@@ -238,7 +240,7 @@ func (*metaMachine) terms(data []byte) ([]engine.TermStart, error) {
 	return o.Terms, nil
 }
 
-func (m *metaMachine) restore(_ context.Context, at engine.Mark, data []byte) error {
+func (m *metaMachine) restore(_ context.Context, at shard.Mark, data []byte) error {
 	var image engine.MetaImage
 	if err := json.Unmarshal(data, &image); err != nil {
 		return fmt.Errorf("failed to load the metadata from another node: %w", err)
@@ -263,21 +265,21 @@ type machine interface {
 	freeze() cut
 	// mark returns the place of the last durable cut; false if there is none that
 	// knows a configuration.
-	mark() (engine.Mark, bool)
+	mark() (shard.Mark, bool)
 	// offer returns what another replica needs to come to the last durable cut. What
 	// it refers to stays until release.
-	offer() (data []byte, at engine.Mark, release func(), err error)
+	offer() (data []byte, at shard.Mark, release func(), err error)
 	// terms returns the term history in an offer's data; nil if it is of an earlier version.
-	terms(data []byte) ([]engine.TermStart, error)
+	terms(data []byte) ([]shard.TermStart, error)
 	// restore makes the state that of an offer, unless ctx ends.
-	restore(ctx context.Context, at engine.Mark, data []byte) error
+	restore(ctx context.Context, at shard.Mark, data []byte) error
 	// fetch appends to dst the answer to a replica that works on an offer.
 	fetch(dst, req []byte) ([]byte, error)
 }
 
 // cut is a state on its way to disk.
 type cut interface {
-	// persist fails with engine.ErrSuperseded if a restore has come between.
-	persist(at engine.Mark) error
+	// persist fails with shard.ErrSuperseded if a restore has come between.
+	persist(at shard.Mark) error
 	release() // after persist, or instead
 }

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // cutOf is a cut that ends as it says.
 type cutOf struct{ err error }
 
-func (c cutOf) persist(engine.Mark) error { return c.err }
+func (c cutOf) persist(shard.Mark) error { return c.err }
 
 func (cutOf) release() {}
 
@@ -18,7 +18,7 @@ func (cutOf) release() {}
 // as its last one behind the newer; and it does not fail the node.
 func TestCutSuperseded(t *testing.T) {
 	disk := errors.New("the disk is gone")
-	for err, fails := range map[error]bool{nil: false, engine.ErrSuperseded: false, disk: true} {
+	for err, fails := range map[error]bool{nil: false, shard.ErrSuperseded: false, disk: true} {
 		failed := false
 		c := &fsmCut{f: &fsm{fail: func(error) { failed = true }}, c: cutOf{err}}
 		if got := c.Persist(&sink{}); !errors.Is(got, err) || failed != fails {
@@ -34,7 +34,7 @@ func TestMetaCutSuperseded(t *testing.T) {
 		c := newTrio(t, Options{})
 		c.mustWrite("n1", 0, 10)
 		g := c.nodes["n1"].node.groups.meta()
-		var at engine.Mark
+		var at shard.Mark
 		c.await("a flush", func() (err error) {
 			if err = g.flush(t.Context()); err == nil {
 				var ok bool
@@ -46,7 +46,7 @@ func TestMetaCutSuperseded(t *testing.T) {
 		})
 		older := at
 		older.Applied--
-		if err := g.machine.freeze().persist(older); !errors.Is(err, engine.ErrSuperseded) {
+		if err := g.machine.freeze().persist(older); !errors.Is(err, shard.ErrSuperseded) {
 			t.Errorf("an older cut: %v", err)
 		}
 		if now, ok := g.machine.mark(); !ok || now.Applied != at.Applied {

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // snapshots is a group's raft.SnapshotStore: the machine's own durable state.
@@ -26,7 +26,7 @@ type snapshots struct {
 
 var _ raft.SnapshotStore = (*snapshots)(nil)
 
-func meta(m *engine.Mark, size int) *raft.SnapshotMeta {
+func meta(m *shard.Mark, size int) *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
 		Version: 1, ID: fmt.Sprintf("%d-%d", m.Applied, m.Term), Index: m.Applied, Term: m.Term, Size: int64(size),
 		Configuration: raft.DecodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
@@ -64,7 +64,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 // received is a snapshot from the leader.
 type received struct {
 	*bytes.Reader
-	at engine.Mark
+	at shard.Mark
 }
 
 // Close implements io.Closer.
@@ -81,7 +81,7 @@ func (o *offered) Close() error { o.release(); return nil }
 
 // Create implements raft.SnapshotStore. A received snapshot has its own terms; see fsm.Restore.
 func (s *snapshots) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, configIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	return &sink{s: s, at: engine.Mark{Applied: index, Term: term, Configuration: raft.EncodeConfiguration(c),
+	return &sink{s: s, at: shard.Mark{Applied: index, Term: term, Configuration: raft.EncodeConfiguration(c),
 		ConfigurationIndex: configIndex, Terms: s.log.Terms(index)}}, nil
 }
 
@@ -89,7 +89,7 @@ func (s *snapshots) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Co
 // fsmCut); a received snapshot is written into it.
 type sink struct {
 	s   *snapshots
-	at  engine.Mark
+	at  shard.Mark
 	buf bytes.Buffer
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 )
 
@@ -197,15 +197,15 @@ func TestOverruledAboveFlush(t *testing.T) {
 // markedMachine has an offer of its own, and nothing else.
 type markedMachine struct{ machine }
 
-func (markedMachine) offer() ([]byte, engine.Mark, func(), error) {
-	return []byte("mine"), engine.Mark{Applied: 7, Term: 2, Configuration: raft.EncodeConfiguration(raft.Configuration{})}, func() {}, nil
+func (markedMachine) offer() ([]byte, shard.Mark, func(), error) {
+	return []byte("mine"), shard.Mark{Applied: 7, Term: 2, Configuration: raft.EncodeConfiguration(raft.Configuration{})}, func() {}, nil
 }
 
 // TestReceivedOnce: what was received is restored from once; whoever asks for the same
 // state later gets this node's own offer, not one of blocks that are at another.
 func TestReceivedOnce(t *testing.T) {
 	s := &snapshots{m: markedMachine{}}
-	k := &sink{s: s, at: engine.Mark{Applied: 7, Term: 2, Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
+	k := &sink{s: s, at: shard.Mark{Applied: 7, Term: 2, Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
 	k.buf.WriteString("theirs")
 	if err := k.Close(); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 )
@@ -67,7 +68,7 @@ func (g *group) ReserveSpace(req *raft.AppendEntriesRequest) (release func(), er
 	samples := false
 	for _, e := range req.Entries {
 		size += int64(len(e.Data))
-		samples = samples || e.Type == raft.LogCommand && engine.StartsWithWrite(e.Data)
+		samples = samples || e.Type == raft.LogCommand && shard.StartsWithWrite(e.Data)
 	}
 	replicas := g.node.replicas
 	if !samples {
@@ -88,7 +89,7 @@ func (g *group) ReserveSpace(req *raft.AppendEntriesRequest) (release func(), er
 
 // noteOffer records whether the snapshot that the leader offers fits on the disk.
 func (g *group) noteOffer(offer []byte) {
-	replica := g.node.replicas.Shard(int(g.id))
+	replica := g.node.replicas.Replica(int(g.id))
 	check := func() error { return replica.CheckInstall(offer) }
 	if errors.Is(check(), engine.ErrNoSpace) {
 		g.spaceWait.begin(g.lastIndex(), check)
@@ -112,13 +113,13 @@ func (g *group) lastIndex() uint64 { return g.node.replicas.Log().Last(wal.Strea
 func (g *group) checkDiskQuorum(op []byte) error {
 	n := g.node
 	m := n.clusterMap.Current()
-	if !engine.IsWrite(op) || g.id >= uint64(len(m.Shards)) {
+	if !shard.IsWrite(op) || g.id >= uint64(len(m.Shards)) {
 		return nil
 	}
 	if err := n.checkReplicaDisks(g.id, m.Shards[g.id].Replicas); err != nil {
 		return err
 	}
-	if n.replicas.DiskCritical() {
+	if n.replicas.Disk().Critical {
 		return fmt.Errorf("%w: the disk of node %s is full, and it has not transferred the leadership of %s yet", model.ErrUnavailable, n.name, g.name())
 	}
 	return nil
@@ -140,7 +141,7 @@ func (n *Node) checkReplicaDisks(id uint64, replicas []string) error {
 	records := n.Health()
 	var full []string
 	for _, name := range replicas {
-		if name == n.name && n.replicas.DiskCritical() || name != n.name && records[name].DiskCritical {
+		if name == n.name && n.replicas.Disk().Critical || name != n.name && records[name].DiskCritical {
 			full = append(full, name)
 		}
 	}

@@ -36,7 +36,7 @@ func (b *balancer) run(ctx context.Context) {
 		for _, g := range b.groups.running() {
 			g.unstickCandidate()
 		}
-		if b.replicas.ReadOnly() {
+		if b.replicas.Disk().ReadOnly {
 			b.groups.handOverAll(ctx)
 			continue
 		}

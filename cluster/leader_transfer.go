@@ -15,7 +15,7 @@ import (
 
 // wantsNoLeadership reports whether this node must not lead any group, because it is shutting down or its disk
 // is nearly full. As a leader, it would reject writes that the other replicas can store.
-func (n *Node) wantsNoLeadership() bool { return n.draining.Load() || n.replicas.ReadOnly() }
+func (n *Node) wantsNoLeadership() bool { return n.draining.Load() || n.replicas.Disk().ReadOnly }
 
 // duty returns the duty of the group's leader.
 func (g *group) duty() health.Duty {

@@ -61,13 +61,10 @@ func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []str
 	if err := json.Unmarshal(resp, &a); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrMessage, err)
 	}
-	if err := b.storage.replicas.AdoptPairLabel(a.PairLabel); err != nil {
-		return nil, err
-	}
 	if a.Layout == nil { // an interrupted join of another cluster may have left a layout with splits
 		a.Layout = &model.Layout{Base: b.storage.replicas.Len(), Shards: b.storage.replicas.Len()}
 	}
-	if err := b.storage.replicas.AdoptLayout(*a.Layout); err != nil {
+	if err := b.storage.replicas.AdoptLayout(*a.Layout, a.PairLabel); err != nil {
 		return nil, err
 	}
 	if err := b.storage.replicas.RaiseLevel(a.Level); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 )
 
@@ -190,8 +190,8 @@ func (st *storage) flushAllWith(ctx context.Context, c *raft.Configuration) erro
 }
 
 // withConfiguration returns a function that adds the configuration c to a mark.
-func withConfiguration(c *raft.Configuration) func(engine.Mark) engine.Mark {
-	return func(at engine.Mark) engine.Mark {
+func withConfiguration(c *raft.Configuration) func(shard.Mark) shard.Mark {
+	return func(at shard.Mark) shard.Mark {
 		at.Configuration, at.ConfigurationIndex = raft.EncodeConfiguration(*c), at.Applied
 		return at
 	}
@@ -208,7 +208,7 @@ func (st *storage) settleMeta(c *raft.Configuration) error {
 	// after it. It also covers all entries that the records have applied, in case the log has lost its end: a new
 	// entry with the same index would be skipped.
 	last := max(1, t.end.Index, st.replicas.MetaImage().Applied)
-	at := withConfiguration(c)(engine.Mark{Applied: last, Term: max(1, t.end.Term)})
+	at := withConfiguration(c)(shard.Mark{Applied: last, Term: max(1, t.end.Term)})
 	return errors.Join((*metaCut)(meta).persist(at), log.Reset(metaStream, at.Applied))
 }
 

@@ -189,7 +189,7 @@ func (st *storage) adoptRestored(ctx context.Context) error {
 		case !adopted && id == wire.MetaGroup:
 			err = st.settleMeta(c)
 		case !adopted:
-			err = st.replicas.Shard(int(id)).Settle(ctx, withConfiguration(c))
+			err = st.replicas.Replica(int(id)).Settle(ctx, withConfiguration(c))
 		case log.Last(wal.StreamID(id)) <= at.Applied: // a crash may have preceded the reset
 			err = log.Reset(wal.StreamID(id), at.Applied)
 		}

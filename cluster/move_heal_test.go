@@ -82,7 +82,7 @@ func TestHealing(t *testing.T) {
 				c.memDisk(name).SetFree(uint64(1<<20 + spare))
 			}
 			c.await("the disk checks", func() error {
-				if slices.ContainsFunc(c.names(), func(name string) bool { return c.nodes[name].node.replicas.SpareBytes() != spare }) {
+				if slices.ContainsFunc(c.names(), func(name string) bool { return c.nodes[name].node.replicas.Disk().SpareBytes != spare }) {
 					return wire.ErrBehind
 				}
 				return nil

@@ -25,6 +25,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 )
@@ -216,8 +217,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.settings = settings.NewWatcher(n.peers, prober{n}, n.opts.Logger)
 	n.settings.Set(n.opts.Settings)
 	n.health = newHealthMonitor(n)
-	r.SetWriteClock(n.Now)
-	r.TolerateLowDisk(n.keepsWriting)
+	r.SetWritePolicy(n.Now, n.keepsWriting)
 	n.shards = &localShards{opts: &n.opts, storage: n.storage, groups: &n.groups, clusterMap: n.clusterMap}
 
 	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.Holders, heartbeat: n.opts.Heartbeat}
@@ -248,7 +248,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)
 	n.fetches.healLimit = fetchLimiter(n.opts.HealRate)
 	n.fetches.healing = func(shard uint64) bool { return mover.IsHealing(n.clusterMap.Current(), shard, n.name) }
-	n.storage.prepareInstall = func(ctx context.Context, shard uint64, from string, offer []byte) (engine.Fetch, error) {
+	n.storage.prepareInstall = func(ctx context.Context, shard uint64, from string, offer []byte) (shard.Fetch, error) {
 		if g := n.groups.get(shard); g != nil {
 			g.noteOffer(offer)
 		}

@@ -41,7 +41,7 @@ func newHealthMonitor(n *Node) *health.Monitor {
 		Fsyncs:    n.fsyncs,
 		Probe:     n.probeHealth,
 		Heartbeat: n.opts.Heartbeat,
-		Now:       n.replicas.Now,
+		Now:       n.replicas.Options().Clock.Now,
 		Elapsed:   n.opts.passed,
 		Logger:    n.opts.Logger,
 	})
@@ -75,10 +75,10 @@ func (n *Node) Now() time.Time {
 
 // localHealth implements health.Options.Local.
 func (n *Node) localHealth() health.Report {
-	r := health.Report{Life: n.life, Starting: !n.started.Load() || n.starts.old.Load(), DiskFull: n.replicas.ReadOnly()}
-	r.DiskCritical = n.replicas.DiskCritical()
-	if spare := n.replicas.SpareBytes(); spare != math.MaxInt64 {
-		r.SpareBytes = &spare
+	disk := n.replicas.Disk()
+	r := health.Report{Life: n.life, Starting: !n.started.Load() || n.starts.old.Load(), DiskFull: disk.ReadOnly, DiskCritical: disk.Critical}
+	if disk.SpareBytes != math.MaxInt64 {
+		r.SpareBytes = &disk.SpareBytes
 	}
 	if conditions := n.conditions.Load(); conditions != nil {
 		r.Conditions = conditions.get()

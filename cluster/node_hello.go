@@ -87,7 +87,7 @@ func helloWith(ctx context.Context, l *rpc.Link, request []byte) (s helloAnswer,
 
 // sayHello returns the identity and the capabilities of this node, for the node named to.
 func (n *Node) sayHello(to string) helloAnswer {
-	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.storage.replicas.MaxLevel(),
+	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Options().Clock.Now().UnixMilli(), Level: n.storage.replicas.MaxLevel(),
 		Held: n.storage.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.Report(n.name).Revision}
 	a.Defaults = engine.DefaultsLabels
 	a.Protocol = n.protocol.Version
@@ -95,8 +95,8 @@ func (n *Node) sayHello(to string) helloAnswer {
 	a.BaseShards = n.storage.baseShards()
 	a.Advertised = n.addresses.Advertised(n.name, n.addr)
 	a.PreferredShards = n.storage.preferredShards()
-	a.Placement = &mover.PlacementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes(), Healing: n.mover.HealingStatus()}
-	a.Placement.SeriesBytes = n.replicas.SeriesMemoryByShard()
+	a.Placement = &mover.PlacementReport{Topology: n.opts.topology(), Spare: n.replicas.Disk().SpareBytes, Healing: n.mover.HealingStatus()}
+	a.Placement.SeriesBytes = n.seriesMemory.byShard()
 	a.Split = new(n.replicas.SplitStatus())
 	a.Retention = *n.replicas.RetentionReport()
 	a.FreeSeriesBytes = n.seriesMemory.localFree()

@@ -128,7 +128,7 @@ func (n *Node) answerHello(from *greeting, body []byte) ([]byte, error) {
 
 func (n *Node) answerCompactProbe(from string, request probe.Request) ([]byte, error) {
 	n.health.Receive(from, request.Health)
-	response := probe.Response{Health: n.health.Report(), Now: n.replicas.Now().UnixMilli(), Settings: n.settings.Report(n.name).Revision,
+	response := probe.Response{Health: n.health.Report(), Now: n.replicas.Options().Clock.Now().UnixMilli(), Settings: n.settings.Report(n.name).Revision,
 		FreeSeriesBytes: n.seriesMemory.localFree(), HistoryFull: n.seriesMemory.localHistoryFull()}
 	if request.Retention {
 		response.Retention = n.replicas.RetentionReport()

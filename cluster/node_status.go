@@ -358,9 +358,12 @@ func (g *group) status(now time.Time) GroupStatus {
 		Commit: g.raft.CommitIndex(), Applied: g.fsm.consumed(), Flushed: at.Applied, Staleness: g.Staleness(now).Seconds(), Note: g.note(),
 		Abstains: g.node.storage.abstains(g.id)}
 	if g.id != wire.MetaGroup {
-		s.Bytes = g.node.replicas.Shard(int(g.id)).Bytes()
-		s.Corrupt = !g.node.replicas.Shard(int(g.id)).Sound()
-		s.TierBytes, s.TierError = g.node.replicas.Tier(int(g.id))
+		replica := g.node.replicas.Shard(int(g.id))
+		stats := replica.Stats()
+		s.Bytes = stats.LocalBytes()
+		s.Corrupt = !replica.Sound()
+		s.TierBytes = stats.Objects.Bytes
+		s.TierError = g.node.replicas.TierFailure(int(g.id))
 	}
 	if f := g.raft.GetConfiguration(); f.Error() == nil {
 		for _, m := range f.Configuration().Servers {
@@ -432,7 +435,7 @@ func (n *Node) Hashes(ctx context.Context) ([]Hash, error) {
 		if !n.shards.Holds(i) {
 			continue
 		}
-		index, sum, err := n.replicas.Shard(i).Hash(ctx)
+		index, sum, err := n.replicas.Replica(i).Hash(ctx)
 		if err != nil {
 			return nil, err
 		}

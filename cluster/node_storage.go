@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // storage is the durable state of a node: its identity, WAL and replicas. It works without the network
@@ -19,7 +20,7 @@ type storage struct {
 	identity *identity
 	// prepareInstall waits until a shard may install a snapshot from a node, and returns the source of its
 	// blocks. It is nil in Recover, which installs none.
-	prepareInstall func(ctx context.Context, shard uint64, from string, offer []byte) (engine.Fetch, error)
+	prepareInstall func(ctx context.Context, shard uint64, from string, offer []byte) (shard.Fetch, error)
 	metaMarking    sync.Mutex // held while metaMarkName is written
 }
 
@@ -64,7 +65,7 @@ func (st *storage) machine(id uint64) machine {
 	if id == wire.MetaGroup {
 		return &metaMachine{storage: st, r: st.replicas}
 	}
-	return &shardMachine{storage: st, id: id, r: st.replicas.Shard(int(id))}
+	return &shardMachine{storage: st, id: id, r: st.replicas.Replica(int(id)), s: st.replicas.Shard(int(id))}
 }
 
 // machines returns the state machines of the groups that have a replica on this node.

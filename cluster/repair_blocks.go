@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -106,7 +107,7 @@ func (r *blockRepairer) repairFrom(g *group, block string, upTo uint64, addr str
 		return err
 	}
 	// Only each piece has a timeout, because a large block can take hours at a limited rate.
-	return r.storage.replicas.Shard(int(g.id)).Repair(r.ctx, block, d.B, r.fetches.blocksOf(g.id, addr))
+	return r.storage.replicas.Replica(int(g.id)).Repair(r.ctx, block, d.B, r.fetches.blocksOf(g.id, addr))
 }
 
 // answerOffer offers the intact blocks of the replica to a node that repairs its own, and may in turn have those
@@ -122,5 +123,5 @@ func (g *group) answerOffer(ctx context.Context, data []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return g.node.offers.lend(g.id, upTo, (*engine.Replica).OfferSound)
+	return g.node.offers.lend(g.id, upTo, (*shard.Shard).OfferSound)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // Replicas compare what they hold by themselves:
@@ -65,7 +65,7 @@ func parseRange(names []string) (r timeRange, ok bool) {
 // rangeBelow returns the newest range of a shard up to a time that is worth one comparison, and
 // how many bytes a replica reads for it, roughly. It reaches to the beginning of time if nothing
 // is left before it.
-func rangeBelow(m *engine.Manifest, to int64) (r timeRange, cost int64) {
+func rangeBelow(m *shard.Manifest, to int64) (r timeRange, cost int64) {
 	table, oldest, newest := int64(0), int64(math.MaxInt64), int64(math.MinInt64)
 	if m.Table != nil {
 		table = m.Table.Size // of which all is read for any range
@@ -95,7 +95,7 @@ func rangeBelow(m *engine.Manifest, to int64) (r timeRange, cost int64) {
 
 // firstCompared returns the end of the first range that a process compares. It is the end of a random block, weighted
 // by size, because a pass over a large shard can take longer than the time between restarts.
-func firstCompared(m *engine.Manifest, random func(n int64) int64) int64 {
+func firstCompared(m *shard.Manifest, random func(n int64) int64) int64 {
 	total := int64(0)
 	to := int64(math.MaxInt64)
 	for i := range m.Blocks {
@@ -125,7 +125,7 @@ func (n *Node) compareReplicas() {
 			return
 		}
 		rest = n.opts.compareEvery
-		if n.replicas.ScrubRate() == 0 {
+		if n.replicas.Options().ScrubRate == 0 {
 			return
 		}
 		n.wg.Go(n.compareRecords)
@@ -149,7 +149,7 @@ func (n *Node) compareReplicas() {
 		g.raft.Apply(wire.PutMark(fmt.Sprintf("%016x", rand.Uint64()), r.String()), n.opts.CommitTimeout)
 		// Each node reads for all leaders of the shards that it holds: as many times what it leads
 		// as there are replicas.
-		seconds := float64(cost) * float64(len(g.voters())) / float64(n.replicas.ScrubRate())
+		seconds := float64(cost) * float64(len(g.voters())) / float64(n.replicas.Options().ScrubRate)
 		rest = max(rest, time.Duration(seconds*float64(time.Second)))
 	}
 }

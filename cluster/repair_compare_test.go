@@ -130,7 +130,7 @@ func TestAllDiffer(t *testing.T) {
 // TestRangeBelow: the ranges of a pass follow each other from the newest samples to the oldest, and
 // none is much more than what is compared at a time.
 func TestRangeBelow(t *testing.T) {
-	m := &engine.Manifest{Table: &shard.TableRef{Size: 1 << 20}}
+	m := &shard.Manifest{Table: &shard.TableRef{Size: 1 << 20}}
 	for i := range int64(20) {
 		m.Blocks = append(m.Blocks, shard.BlockRef{MinT: i * 1000, MaxT: i*1000 + 999, Bytes: 1 << (20 + i/2)})
 	}
@@ -151,7 +151,7 @@ func TestRangeBelow(t *testing.T) {
 	if total < 2<<30 || ranges < 20 {
 		t.Errorf("%d bytes in %d ranges", total, ranges)
 	}
-	if r, _ := rangeBelow(&engine.Manifest{}, math.MaxInt64); r != allTime {
+	if r, _ := rangeBelow(&shard.Manifest{}, math.MaxInt64); r != allTime {
 		t.Errorf("of no blocks: %v", r)
 	}
 	for _, names := range [][]string{{"n1"}, {"range:1"}, {"range:x:y"}, {"range:1:2", "n1"}, nil} {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 )
@@ -89,7 +89,7 @@ func (g *group) RejectDiverged(command any) error {
 
 // rejectDivergedState returns nil if a leader's state, which is to take the place of that of this
 // replica, holds all that was applied here, as far as the term histories tell.
-func (g *group) rejectDivergedState(theirs *engine.Mark) error {
+func (g *group) rejectDivergedState(theirs *shard.Mark) error {
 	applied := g.fsm.consumed()
 	if raftlog.SameTerms(g.store.Terms(applied), theirs.Terms, applied) {
 		return nil
@@ -158,7 +158,7 @@ func (st *storage) keepCopy(g *group) (kept string, err error) {
 	} else {
 		err = st.replicas.KeepShard(st.ctx, int(g.id), kept)
 	}
-	if model.IsDamage(err) || errors.Is(err, engine.ErrDamaged) {
+	if model.IsDamage(err) || errors.Is(err, shard.ErrDamaged) {
 		return "not kept because it was corrupt", nil
 	}
 	if err != nil {
@@ -232,7 +232,7 @@ func (g *group) flushApplied() error {
 }
 
 // markAt returns the mark for a flush at the entry that the state machine has applied last, or is applying.
-func (g *group) markAt(p raftlog.Position) (engine.Mark, error) {
+func (g *group) markAt(p raftlog.Position) (shard.Mark, error) {
 	at, _ := g.machine.mark()
 	at.Applied, at.Term, at.Terms = p.Index, p.Term, g.store.Terms(p.Index)
 	if c := g.fsm.members(); c.Index > at.ConfigurationIndex {

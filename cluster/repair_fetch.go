@@ -12,7 +12,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -48,7 +48,7 @@ func fetchLimiter(bytesPerSecond int64) *rate.Limiter {
 // blocksOf returns how to read pieces of a shard's blocks at another node. A piece is
 // covered by the checksum of the frame it comes in, the whole by those in the block; a
 // piece that does not come is asked for again.
-func (f *fetches) blocksOf(shard uint64, from string) engine.Fetch {
+func (f *fetches) blocksOf(shard uint64, from string) shard.Fetch {
 	return func(ctx context.Context, name string, off int64, size int, use func([]byte) error) error {
 		if f.healLimit != nil && f.healing(shard) { // without a slot, so that repairs are not delayed
 			if err := f.healLimit.WaitN(ctx, size); err != nil {

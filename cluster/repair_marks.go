@@ -105,7 +105,7 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 		r = allTime
 	} else if now := g.started.Load(); now == nil || index+nearEntries < now.CommitIndex() {
 		return nil // of long ago: after a start there are many
-	} else if g.marks.hashing() || hashingWholeShard(g.node.replicas.Jobs()) {
+	} else if g.marks.hashing() || hashingWholeShard(g.node.replicas.Options().Jobs) {
 		return nil // Each waiting hash holds a copy of the head, and pins blocks.
 	}
 	take, finish := g.node.replicas.Shard(int(g.id)).BeginHashOf(r.from, r.to)
@@ -128,10 +128,10 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 	return nil
 }
 
-// runHash calls the finish function of engine.Replica.BeginHashOf as a job.
+// runHash calls the finish function of shard.Shard.BeginHashOf as a job.
 func (g *group) runHash(ctx context.Context, kind budget.JobKind, finish func(context.Context) (index, sum uint64, err error)) (sum uint64, err error) {
 	started := false
-	err = g.node.replicas.Jobs().Run(ctx, kind, int(g.id), func(ctx context.Context) (err error) {
+	err = g.node.replicas.Options().Jobs.Run(ctx, kind, int(g.id), func(ctx context.Context) (err error) {
 		started = true
 		_, sum, err = finish(ctx)
 		return err
@@ -178,7 +178,7 @@ func (g *group) answerHash(token []byte) ([]byte, error) {
 		case m.token != string(token):
 		case !m.done:
 			return nil, errHashing
-		case errors.Is(m.err, budget.ErrPostponed) && g.node.replicas.Jobs().Postponed(budget.JobHash, int(g.id)):
+		case errors.Is(m.err, budget.ErrPostponed) && g.node.replicas.Options().Jobs.Postponed(budget.JobHash, int(g.id)):
 			return nil, m.err // Another mark would only make the other replica repeat its hash.
 		case m.err != nil:
 			g.marks.mu.kept = slices.Delete(g.marks.mu.kept, i, i+1)

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -59,7 +58,7 @@ func TestSlowHash(t *testing.T) {
 
 func TestComparisonsStartAnywhereInALargeShard(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2)).Int64N
-	m := &engine.Manifest{Blocks: []shard.BlockRef{{MaxT: 10, Bytes: compareBytes}}}
+	m := &shard.Manifest{Blocks: []shard.BlockRef{{MaxT: 10, Bytes: compareBytes}}}
 	require.EqualValues(t, int64(math.MaxInt64), firstCompared(m, random))
 	m.Blocks = append(m.Blocks, shard.BlockRef{MaxT: 20, Bytes: 3 * compareBytes})
 	starts := map[int64]int{}

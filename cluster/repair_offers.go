@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -30,7 +31,7 @@ type offers struct {
 // lent is one offer.
 type lent struct {
 	shard uint64
-	offer *engine.Offer
+	offer *shard.Offer
 	timer *time.Timer
 }
 
@@ -53,7 +54,7 @@ func (o *offers) extend(shard uint64) {
 
 // lend lends what is durable here of a shard, if that has come to the entry least. It returns the
 // number of the offer, the entry that it has come to, and the engine's offer, which make makes.
-func (o *offers) lend(shard, least uint64, make func(*engine.Replica, context.Context) (*engine.Offer, error)) ([]byte, error) {
+func (o *offers) lend(shard, least uint64, make func(*shard.Shard, context.Context) (*shard.Offer, error)) ([]byte, error) {
 	if shard >= uint64(o.replicas.Len()) {
 		return nil, rpc.ErrMessage
 	}

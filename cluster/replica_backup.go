@@ -13,7 +13,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -32,7 +32,7 @@ func (n *Node) SyncAll(ctx context.Context) error {
 // CopyElsewhere calls copy with what another node that holds a shard offers of it: all that
 // was acknowledged before the call. If that fails, it asks the next. The error is
 // model.ErrUnavailable if there is none, and otherwise that of the last.
-func (n *Node) CopyElsewhere(ctx context.Context, shard int, copy func(data []byte, fetch engine.Fetch) error) error {
+func (n *Node) CopyElsewhere(ctx context.Context, shard int, copy func(data []byte, fetch shard.Fetch) error) error {
 	err := fmt.Errorf("%w: no node with a replica of shard %d can be reached", model.ErrUnavailable, shard)
 	for _, name := range n.clusterMap.Holders(uint64(shard)) {
 		if name == n.name {
@@ -46,7 +46,7 @@ func (n *Node) CopyElsewhere(ctx context.Context, shard int, copy func(data []by
 	return err
 }
 
-func (n *Node) copyFrom(ctx context.Context, name string, shard uint64, copy func(data []byte, fetch engine.Fetch) error) error {
+func (n *Node) copyFrom(ctx context.Context, name string, shard uint64, copy func(data []byte, fetch shard.Fetch) error) error {
 	l, id := n.peers.Bulk(name), rand.Uint64()|1
 	b, err := l.Call(ctx, rpc.KindCut, shard, wire.PutUvarints(nil, id))
 	if b, err = reads.AwaitWork(ctx, l, id, b, err); err != nil {
@@ -63,15 +63,15 @@ func (n *Node) copyFrom(ctx context.Context, name string, shard uint64, copy fun
 }
 
 // answerCut brings the replica here to where its leader is, makes that durable and offers it.
-func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data []byte) ([]byte, error) {
+func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, groupID uint64, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	id := d.Uvarint()
-	if err := d.End(); err != nil || id == 0 || shard >= placement.MaxShards {
+	if err := d.End(); err != nil || id == 0 || groupID >= placement.MaxShards {
 		return nil, rpc.ErrMessage
 	}
 	return n.reads.StartWork(ctx, from, id, func(ctx context.Context) ([]byte, error) {
-		g := n.groups.get(shard)
-		if g == nil || !n.shards.Holds(int(shard)) {
+		g := n.groups.get(groupID)
+		if g == nil || !n.shards.Holds(int(groupID)) {
 			return nil, wire.ErrNoReplica
 		}
 		cctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
@@ -79,12 +79,12 @@ func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data
 		if err := n.readIndex.catchUp(cctx, Linearizable, []*group{g}); err != nil {
 			return nil, err
 		}
-		least := n.replicas.Shard(int(shard)).Applied()
+		least := n.replicas.Shard(int(groupID)).Applied()
 		if err := g.flush(ctx); err != nil {
 			return nil, err
 		}
-		b, err := n.offers.lend(shard, least, (*engine.Replica).Offer)
-		if err == nil && !n.shards.Holds(int(shard)) { // it may have been wiped meanwhile
+		b, err := n.offers.lend(groupID, least, (*shard.Shard).Offer)
+		if err == nil && !n.shards.Holds(int(groupID)) { // it may have been wiped meanwhile
 			err = wire.ErrNoReplica
 		}
 		return b, err

@@ -245,7 +245,7 @@ func TestIdleShardOnAnotherNode(t *testing.T) {
 		c.join("n4", "n1")
 		c.mustWrite("n1", 0, 5)
 		c.check("n1")
-		idle := slices.IndexFunc([]int{0, 1, 2, 3}, func(i int) bool { return c.nodes["n1"].node.replicas.Shard(i).Bytes() == 0 })
+		idle := slices.IndexFunc([]int{0, 1, 2, 3}, func(i int) bool { return c.nodes["n1"].node.replicas.Shard(i).Stats().LocalBytes() == 0 })
 		require.NotEqual(t, -1, idle, "the test needs a shard without series")
 		c.await("a move", func() error { return c.nodes["n1"].node.MoveShard(t.Context(), idle, "n1", "n4") })
 		c.planEnds(placement.PlanDone)

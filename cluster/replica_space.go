@@ -149,7 +149,7 @@ func (g *group) canFlush() bool {
 	if g.id == wire.MetaGroup {
 		return g.node.replicas.ClaimSpace() == nil
 	}
-	return g.node.replicas.Shard(int(g.id)).CanFlush()
+	return g.node.replicas.Replica(int(g.id)).CanFlush()
 }
 
 // discardOne discards the replica that chooseDiscard selects, if any. It waits for transfers in progress, so that
@@ -160,7 +160,7 @@ func (r *spaceReclaimer) discardOne() {
 		return
 	}
 	outdated := r.outdatedReplicas()
-	choice := chooseDiscard(n.replicas.SpareBytes()+n.replicas.Log().ClosedBytes(), outdated)
+	choice := chooseDiscard(n.replicas.Disk().SpareBytes+n.replicas.Log().ClosedBytes(), outdated)
 	if choice == nil || n.replicas.ClaimSpace() != nil {
 		return
 	}

@@ -155,7 +155,7 @@ func (c *smallDiskTrio) overfill() {
 	c.flush("n2")
 	require.NoError(c.t, c.writeMore())
 	time.Sleep(15 * time.Second) // the leaders retry
-	require.True(c.t, c.nodes["n3"].node.replicas.ReadOnly())
+	require.True(c.t, c.nodes["n3"].node.replicas.Disk().ReadOnly)
 	require.Error(c.t, c.nodes["n3"].node.Ready())
 }
 
@@ -282,7 +282,7 @@ func TestForwardedWriteOutlastsFullLeader(t *testing.T) {
 			c := newSmallDiskTrio(t, Options{})
 			c.leads("n3", true)
 			c.disks["n3"].leave(testMinFree / 3)
-			for !c.nodes["n3"].node.replicas.DiskCritical() {
+			for !c.nodes["n3"].node.replicas.Disk().Critical {
 				time.Sleep(time.Millisecond)
 			}
 			stillLeading = c.leading("n3") > 0

@@ -10,14 +10,14 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // ConfirmObject implements engine.Peers. It queries one voter at a time, because each reads the
 // whole window. That can require a download, so there is no deadline: the call fails if the voter stops
 // responding or its download stalls.
-func (n allMembers) ConfirmObject(ctx context.Context, shard int, seal uint64, o engine.ObjectRef) error {
+func (n allMembers) ConfirmObject(ctx context.Context, shard int, seal uint64, o shard.ObjectRef) error {
 	g := n.groups.get(uint64(shard))
 	if g == nil {
 		return wire.ErrNoReplica
@@ -46,7 +46,7 @@ func (n allMembers) ConfirmObject(ctx context.Context, shard int, seal uint64, o
 
 func (g *group) answerVerifyObject(ctx context.Context, data []byte) error {
 	d := wire.Decode(data)
-	o := engine.ObjectRef{Key: string(d.Bytes())}
+	o := shard.ObjectRef{Key: string(d.Bytes())}
 	seal := d.Uvarint()
 	o.Size, o.Content = int64(d.Uvarint()), d.Uvarint()
 	if d.End() != nil || g.id == wire.MetaGroup {

@@ -318,7 +318,7 @@ func TestConfirmObjectComparesSamples(t *testing.T) {
 			_, _ = fmt.Sscanf(path.Base(r.Key), "%d-", &seal)
 			// Another node would query the leader, whose verification waits for this upload.
 			leader, _ := c.leaderOf(0)
-			err := c.nodes[leader].node.Peers().ConfirmObject(ctx, 0, seal, engine.ObjectRef{Content: 1})
+			err := c.nodes[leader].node.Peers().ConfirmObject(ctx, 0, seal, shard.ObjectRef{Content: 1})
 			if err == nil {
 				t.Error("an object with other samples was confirmed")
 			} else if strings.Contains(err.Error(), "but those in the object have 0000000000000001") {

@@ -446,7 +446,7 @@ func simulate(t *testing.T, seed uint64) *sim {
 	}
 	for i := range simShards {
 		for _, name := range s.names() {
-			index, sum, err := s.run(name).node.replicas.Shard(i).Hash(context.Background())
+			index, sum, err := s.run(name).node.replicas.Replica(i).Hash(context.Background())
 			if err != nil {
 				t.Error(err)
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -38,7 +39,7 @@ type replayNode struct {
 	db      *engine.DB // nil before the first start
 	rs      *engine.Replicas
 	pending map[uint64]*traceEvent // begun, with no end yet
-	cuts    map[uint64]*engine.FrozenHead
+	cuts    map[uint64]*shard.FrozenHead
 	found   map[uint64]*traceEvent // by group: what an install that was cut short had left
 	damaged bool                   // what its log has is not known from here on
 	meta    uint64                 // the last cut of the metadata that was begun, all of it committed
@@ -120,7 +121,7 @@ func (n *replayNode) do(e *traceEvent) error {
 
 // machine does what a shard's state machine did.
 func (n *replayNode) machine(e *traceEvent) error {
-	s := n.rs.Shard(int(e.Group))
+	s, replica := n.rs.Shard(int(e.Group)), n.rs.Replica(int(e.Group))
 	switch e.Kind {
 	case "freeze":
 		n.cuts[e.Op] = s.Freeze()
@@ -133,12 +134,12 @@ func (n *replayNode) machine(e *traceEvent) error {
 		} else if err != nil && !errors.Is(err, wal.ErrNotFound) {
 			return err
 		}
-		_, err = s.Apply(e.Index, e.Data)
+		_, err = replica.Apply(e.Index, e.Data)
 		return err
 	case "restore":
 		return n.install(e)
 	case "hash":
-		index, sum, err := s.Hash(context.Background())
+		index, sum, err := replica.Hash(context.Background())
 		if got := fmt.Sprintf("%016x", sum); err == nil && (index != e.Index || got != e.Text) {
 			err = fmt.Errorf("the hash at entry %d is %s; it was %s at %d", index, got, e.Text, e.Index)
 		}
@@ -153,7 +154,7 @@ func (n *replayNode) install(e *traceEvent) error {
 	d := wire.Decode(e.Data)
 	d.Bytes()                                         // the address to fetch from
 	names := blockName.FindAllString(string(d.B), -1) // in the order of the leader's manifest
-	return n.rs.Shard(int(e.Group)).Install(context.Background(), d.B, *e.Mark,
+	return n.rs.Replica(int(e.Group)).Install(context.Background(), d.B, *e.Mark,
 		func(_ context.Context, name string, off int64, size int, use func([]byte) error) error {
 			i := slices.Index(names, name)
 			if i < 0 || i >= len(e.Files) {
@@ -167,7 +168,7 @@ func (n *replayNode) install(e *traceEvent) error {
 func (n *replayNode) end(e *traceEvent) error {
 	op := n.pending[e.Op]
 	delete(n.pending, e.Op)
-	if op == nil || strings.Contains(e.Text, wal.ErrClosed.Error()) || strings.Contains(e.Text, engine.ErrSuperseded.Error()) {
+	if op == nil || strings.Contains(e.Text, wal.ErrClosed.Error()) || strings.Contains(e.Text, shard.ErrSuperseded.Error()) {
 		return nil
 	}
 	err := n.perform(op)
@@ -181,11 +182,11 @@ func (n *replayNode) end(e *traceEvent) error {
 }
 
 func (n *replayNode) perform(op *traceEvent) error {
-	store := raftlog.New(&raftlog.Options{Log: n.rs.Log(), Stream: wal.StreamID(op.Group), Fail: func(error) {}, Applied: func() uint64 { return 0 }, Flushed: func() (engine.Mark, bool) {
+	store := raftlog.New(&raftlog.Options{Log: n.rs.Log(), Stream: wal.StreamID(op.Group), Fail: func(error) {}, Applied: func() uint64 { return 0 }, Flushed: func() (shard.Mark, bool) {
 		if op.Group == wire.MetaGroup {
-			return engine.Mark{Applied: n.meta}, true
+			return shard.Mark{Applied: n.meta}, true
 		}
-		return engine.Mark{Applied: n.rs.Shard(int(op.Group)).Manifest().Applied}, true
+		return shard.Mark{Applied: n.rs.Shard(int(op.Group)).Manifest().Applied}, true
 	}})
 	switch op.Kind {
 	case "store":
@@ -197,7 +198,7 @@ func (n *replayNode) perform(op *traceEvent) error {
 		return nil
 	}
 	err := n.rs.Shard(int(op.Group)).Persist(context.Background(), n.cuts[op.Op], *op.Mark)
-	if errors.Is(err, engine.ErrSuperseded) {
+	if errors.Is(err, shard.ErrSuperseded) {
 		return nil
 	}
 	return err
@@ -248,7 +249,7 @@ func (n *replayNode) reopen() error {
 		}
 	}
 	n.pending = map[uint64]*traceEvent{}
-	n.cuts = map[uint64]*engine.FrozenHead{}
+	n.cuts = map[uint64]*shard.FrozenHead{}
 	n.found = nil
 	return n.open()
 }

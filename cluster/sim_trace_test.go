@@ -16,7 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -32,7 +32,7 @@ type traceEvent struct {
 	Text  string        `json:"text,omitempty"` // for people; an error in an event of kind "done"
 	Data  []byte        `json:"data,omitempty"`
 	Logs  []*raft.Log   `json:"logs,omitempty"`
-	Mark  *engine.Mark  `json:"mark,omitempty"`
+	Mark  *shard.Mark   `json:"mark,omitempty"`
 	Files [][]byte      `json:"files,omitempty"`
 	State []traceState  `json:"state,omitempty"`
 }
@@ -171,14 +171,14 @@ func (m *tappedMachine) freeze() cut {
 	return &tappedCut{m.machine.freeze(), m, op, false}
 }
 
-func (m *tappedMachine) restore(ctx context.Context, at engine.Mark, data []byte) error {
+func (m *tappedMachine) restore(ctx context.Context, at shard.Mark, data []byte) error {
 	err := m.machine.restore(ctx, at, data)
 	if err != nil {
 		return err
 	}
 	e := traceEvent{Kind: "restore", Group: m.group, Index: at.Applied, Mark: &at, Data: data}
 	if s, ok := m.machine.(*shardMachine); ok {
-		if e.Files, err = m.p.blocks(s.id, s.r); err != nil {
+		if e.Files, err = m.p.blocks(s.id, s.s); err != nil {
 			return err
 		}
 	}
@@ -187,7 +187,7 @@ func (m *tappedMachine) restore(ctx context.Context, at engine.Mark, data []byte
 }
 
 // blocks reads the files of a shard's blocks.
-func (p *runTap) blocks(shard uint64, r *engine.Replica) (files [][]byte, err error) {
+func (p *runTap) blocks(shard uint64, r *shard.Shard) (files [][]byte, err error) {
 	for _, b := range r.Manifest().Blocks {
 		content, err := vfs.ReadFile(p.fs, path.Join("data", "shards", fmt.Sprintf("%03d", shard), b.Name))
 		if err != nil {
@@ -200,7 +200,7 @@ func (p *runTap) blocks(shard uint64, r *engine.Replica) (files [][]byte, err er
 
 // found notes an installed shard that a node starts with: of an install that a crash has
 // cut short there is no other event.
-func (p *runTap) found(i int, r *engine.Replica) error {
+func (p *runTap) found(i int, r *shard.Shard) error {
 	o, err := r.Offer(context.Background())
 	if err != nil {
 		return err
@@ -221,7 +221,7 @@ type tappedCut struct {
 	done bool
 }
 
-func (c *tappedCut) persist(at engine.Mark) error {
+func (c *tappedCut) persist(at shard.Mark) error {
 	c.done = true
 	c.m.p.add(traceEvent{Kind: "persist", Group: c.m.group, Op: c.op, Index: at.Applied, Mark: &at})
 	err := c.cut.persist(at)

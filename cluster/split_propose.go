@@ -14,20 +14,21 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Split implements engine.Committer.
-func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
-	p, err := engine.ParseSplit(payload)
-	if p == nil {
+func (n *Node) Split(ctx context.Context, id int, payload []byte) error {
+	p, err := shard.ParseSplit(payload)
+	if err != nil {
 		return errors.Join(rpc.ErrMessage, err)
 	}
-	g := n.groups.get(uint64(shard))
+	g := n.groups.get(uint64(id))
 	if g == nil {
 		return wire.ErrNoReplica
 	}
-	if n.clusterMap.Current().Moving(shard) {
+	if n.clusterMap.Current().Moving(id) {
 		return fmt.Errorf("%w: waiting for a move of the shard to finish", model.ErrUnavailable)
 	}
 	if p.Child() < n.replicas.Len() { // the split is being repeated
@@ -36,7 +37,7 @@ func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 			return err
 		}
 		if m.Shards[p.Child()].Rev > 0 {
-			payload = engine.WithoutFork(payload)
+			payload = shard.WithoutFork(payload)
 		}
 	}
 	if err := g.confirmSplit(ctx); err != nil {
@@ -83,7 +84,7 @@ func (g *group) flushReplicas(ctx context.Context) error {
 
 // answerFlush is the other side of flushReplicas.
 func (g *group) answerFlush(ctx context.Context) error {
-	if g.node.replicas.ReadOnly() {
+	if g.node.replicas.Disk().ReadOnly {
 		return fmt.Errorf("%w: the disk is nearly full", model.ErrReadOnly)
 	}
 	ctx, cancel := context.WithTimeout(ctx, splitFlushWait)

@@ -13,7 +13,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 )
 
@@ -25,7 +25,7 @@ import (
 // that has not received anything yet, and it gets a snapshot of the child too.
 
 // applySplit applies a split in the group's state machine.
-func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
+func (g *group) applySplit(l *raft.Log, p *shard.Partition) error {
 	n, child := g.node, uint64(p.Child())
 	n.shards.splitting.Add(1)
 	defer n.shards.splitting.Add(-1)
@@ -43,10 +43,12 @@ func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 	case <-g.ctx.Done():
 		return g.ctx.Err()
 	}
-	parent, members := n.replicas.Shard(int(g.id)), raft.DecodeConfiguration(at.Configuration)
+
+	parent := n.replicas.Replica(int(g.id))
+	members := raft.DecodeConfiguration(at.Configuration)
 	state := suffrageIn(&members, n.raftID)
 	running := n.groups.get(child)
-	if child == g.id || !engine.Forks(l.Data) || state == nil || !parent.Behind(p.Layout) || !n.storage.mayFill(child) || running != nil && running.fsm.consumed() > 0 {
+	if child == g.id || !shard.Forks(l.Data) || state == nil || !n.replicas.Shard(int(g.id)).Behind(p.Layout) || !n.storage.mayFill(child) || running != nil && running.fsm.consumed() > 0 {
 		return parent.Split(g.ctx, l.Data, at, false)
 	}
 	if running != nil { // it is waiting for a snapshot
@@ -104,15 +106,15 @@ func (ls *localShards) awaitsFork(shard int) bool {
 // awaitChildren precedes the installation of a snapshot. If the snapshot is from after a split that the
 // replica lacks, the replica's data is this node's only copy of the series that have moved. It must remain
 // until their new shards are here, or a quorum could lose them.
-func (ls *localShards) awaitChildren(ctx context.Context, shard int, offer []byte) error {
-	p, err := engine.OfferedPartition(offer)
+func (ls *localShards) awaitChildren(ctx context.Context, parent int, offer []byte) error {
+	p, err := shard.OfferedPartition(offer)
 	if p == nil || err != nil {
 		return err
 	}
 	if err := ls.storage.replicas.Grow(p.Shards); err != nil {
 		return err
 	}
-	g, replica := ls.groups.get(uint64(shard)), ls.storage.replicas.Shard(shard)
+	g, replica := ls.groups.get(uint64(parent)), ls.storage.replicas.Shard(parent)
 	if g == nil || !replica.Behind(p.Layout) || replica.Applied() == 0 || ls.storage.identity.get().Groups[g.id] != voter {
 		return nil
 	}
@@ -121,12 +123,12 @@ func (ls *localShards) awaitChildren(ctx context.Context, shard int, offer []byt
 	ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 	defer cancel()
 	for {
-		missing := ls.missingChildren(shard)
+		missing := ls.missingChildren(parent)
 		if len(missing) == 0 {
 			return nil
 		}
 		if err := peers.Pause(ctx); err != nil {
-			return errors.Join(fmt.Errorf("%w: shards %v, which were split from shard %d, must be fetched first", wire.ErrBehind, missing, shard), err)
+			return errors.Join(fmt.Errorf("%w: shards %v, which were split from shard %d, must be fetched first", wire.ErrBehind, missing, parent), err)
 		}
 	}
 }

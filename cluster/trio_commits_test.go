@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // commitLedger fails a test if two replicas of a group commit different entries at one index.
@@ -165,7 +165,7 @@ func (m *commitMachine) apply(index uint64, data []byte) (any, error) {
 	return m.machine.apply(index, data)
 }
 
-func (m *commitMachine) restore(ctx context.Context, at engine.Mark, data []byte) error {
+func (m *commitMachine) restore(ctx context.Context, at shard.Mark, data []byte) error {
 	m.p.forget(m.group)
 	return m.machine.restore(ctx, at, data)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // maxOperation is the most bytes of an operation that a leader takes. One write of the log has 128
@@ -40,7 +41,7 @@ func (g *group) admit(p *proposal) error {
 		g.node.opts.Logger.Warn("cluster: rejected the parts of a forwarded write that exceed size limits; storing the rest", "group", g.name(), "refused", len(refused))
 	}
 	done := p.done
-	p.op, p.done = op, func(index uint64, r engine.Result, err error) {
+	p.op, p.done = op, func(index uint64, r shard.Result, err error) {
 		final := map[int]bool{}
 		for _, i := range refused {
 			final[i] = true

@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // This file has both sides of rpc.KindWrites, which carries the operations of one round for all groups that a node leads.
@@ -91,7 +91,7 @@ func (f *forwarder) deliver(p *proposal, r *wire.WriteResult) error {
 	case wire.WriteApplied:
 		p.done(r.Index, r.Result, nil)
 	case wire.WriteResend:
-		p.done(0, engine.Result{}, &resendError{keys: r.Unknown})
+		p.done(0, shard.Result{}, &resendError{keys: r.Unknown})
 	case wire.WriteFailed:
 		err := rpc.PeerError(answeredErrors, r.ErrorCode, r.ErrorText)
 		f.fail(p, err)
@@ -123,7 +123,7 @@ func (n *Node) handleWrites(ctx context.Context, data []byte, respond func([]byt
 		}
 		accepted = accepted && err == nil && len(unknown) == 0
 		proposals[i] = &proposal{g: g, stamp: stamp{term: w.Term, life: life, number: w.Number}, op: w.Op, forwarded: true, abbreviated: w.Abbreviated,
-			done: func(index uint64, result engine.Result, err error) { r.complete(i, index, result, err) }}
+			done: func(index uint64, result shard.Result, err error) { r.complete(i, index, result, err) }}
 	}
 	if !accepted {
 		r.send()
@@ -169,7 +169,7 @@ func (r *batchResponse) setError(i int, err error) {
 }
 
 // complete sets the result of a proposed operation, and responds if it was the last one.
-func (r *batchResponse) complete(i int, index uint64, result engine.Result, err error) {
+func (r *batchResponse) complete(i int, index uint64, result shard.Result, err error) {
 	if !r.acceptsIrregular {
 		result.Irregular = nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -63,7 +64,7 @@ func TestRetryAfterEvictionSendsLabels(t *testing.T) {
 			leader.fingerprints.Learn(leader.raft.CurrentTerm(), leader.node.hasher, op.Bytes, func([]byte) uint32 { return missingNumber })
 		}
 		require.NoError(t, c.nodes[via].node.Commit(t.Context(), ops[:1]))
-		require.Equal(t, []engine.Refusal{{Gone: true}}, ops[0].Result.Refused)
+		require.Equal(t, []shard.Refusal{{Gone: true}}, ops[0].Result.Refused)
 		require.Greater(t, c.forwardedBytes(via, series), float64(labelBytes))
 	}, oneShard)
 }

@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -14,9 +14,9 @@ type opBuffer struct {
 }
 
 // merge stores an operation with the series of all writes, which can be in the same buffer, and returns it.
-func (b *opBuffer) merge(writes []*engine.ScannedWrite) []byte {
+func (b *opBuffer) merge(writes []*shard.ScannedWrite) []byte {
 	start := len(b.bytes)
-	b.bytes = engine.MergeWrites(b.bytes, writes)
+	b.bytes = shard.MergeWrites(b.bytes, writes)
 	return b.bytes[start:]
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -45,7 +45,7 @@ type outcome struct {
 	of     *attempt
 	number int64
 	index  uint64
-	r      engine.Result
+	r      shard.Result
 	err    error
 }
 
@@ -126,7 +126,7 @@ func (c *commit) newProposal(a *attempt) *proposal {
 		requiredKeys: a.requiredKeys,
 		origin:       c.origin,
 		superseded:   func() bool { return a.number.Load() != number || len(op.withoutFailed()) < len(op) },
-		done:         func(index uint64, r engine.Result, err error) { c.report(outcome{a, number, index, r, err}) },
+		done:         func(index uint64, r shard.Result, err error) { c.report(outcome{a, number, index, r, err}) },
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -119,7 +120,7 @@ func TestLateTerm(t *testing.T) {
 		g := c.nodes[leader].node.groups.get(0)
 		earlier := stamp{term: g.raft.CurrentTerm() - 1, life: 1, number: 1}
 		var got error
-		p := &proposal{g: g, stamp: earlier, done: func(_ uint64, _ engine.Result, err error) { got = err }}
+		p := &proposal{g: g, stamp: earlier, done: func(_ uint64, _ shard.Result, err error) { got = err }}
 		if g.submit(p); !errors.Is(got, errSuperseded) && !errors.Is(got, wire.ErrNotLeader) {
 			t.Errorf("it was taken: %v", got)
 		}

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/strandline-db/strandline/cluster/internal/fingerprint"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // This file replaces the series keys in the operations for remote shards with fingerprints. Each request does that before it
@@ -62,16 +62,16 @@ func (f *forwarder) prepare(r *request, buf *opBuffer) {
 }
 
 // abbreviate stores the operation with fingerprints in buf. It requires a valid write.
-func (p *part) abbreviate(buf *opBuffer, h *leaderHasher, requiredKeys []int) engine.ScannedWrite {
+func (p *part) abbreviate(buf *opBuffer, h *leaderHasher, requiredKeys []int) shard.ScannedWrite {
 	start := len(buf.bytes)
 	buf.bytes, _ = h.Abbreviate(buf.bytes, p.Bytes, requiredKeys)
-	scanned, _ := engine.ScanWrite(buf.bytes[start:])
+	scanned, _ := shard.ScanWrite(buf.bytes[start:])
 	return scanned
 }
 
 // abbreviate stores the operation in buf, with fingerprints except at the given ascending positions among its keys.
 func (m mergedOp) abbreviate(buf *opBuffer, h *leaderHasher, requiredKeys []int) []byte {
-	writes := make([]*engine.ScannedWrite, len(m))
+	writes := make([]*shard.ScannedWrite, len(m))
 	first := 0
 	for i, p := range m {
 		var own []int

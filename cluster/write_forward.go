@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // forwarder delivers proposals to their group's leader, which is the local replica or another node.
@@ -56,7 +56,7 @@ func (f *forwarder) propose(proposals ...*proposal) {
 func (f *forwarder) findAndForward(p *proposal) {
 	l, err := f.leaders.find(f.ctx, p.group)
 	if p.superseded() { // a new leader may not have seen the later attempt
-		p.done(0, engine.Result{}, errSuperseded)
+		p.done(0, shard.Result{}, errSuperseded)
 		return
 	}
 	if err == nil && l.name == f.leaders.peers.Self() {
@@ -73,7 +73,7 @@ func (f *forwarder) findAndForward(p *proposal) {
 // fail ends an attempt, and makes the next one look up the leader again.
 func (f *forwarder) fail(p *proposal, err error) {
 	f.leaders.forget(p.group)
-	p.done(0, engine.Result{}, err)
+	p.done(0, shard.Result{}, err)
 }
 
 // forward sends proposals to a remote leader, through a relay if the leader is not responding. If no node is

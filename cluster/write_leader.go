@@ -10,7 +10,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -27,7 +27,7 @@ type proposal struct {
 	stamp stamp
 	op    []byte
 	parts mergedOp // sender: replaces op until encode
-	done  func(index uint64, r engine.Result, err error)
+	done  func(index uint64, r shard.Result, err error)
 
 	superseded func() bool // true after a later attempt, or if the caller has stopped waiting; nil if forwarded
 	origin     rpc.Origin  // the request that the operation belongs to, for tracing
@@ -56,7 +56,7 @@ func (p *proposal) setTerm(term uint64) {
 
 // forwardedProposal returns a proposal for an operation that another node has forwarded.
 func forwardedProposal(s stamp, op []byte, respond func([]byte, error)) *proposal {
-	return &proposal{stamp: s, op: op, forwarded: true, done: func(index uint64, r engine.Result, err error) {
+	return &proposal{stamp: s, op: op, forwarded: true, done: func(index uint64, r shard.Result, err error) {
 		if err != nil {
 			respond(nil, err)
 			return
@@ -104,7 +104,7 @@ func (g *group) reserve(p *proposal) error {
 	n.pendingBytes.Add(size)
 	g.pendingBytes.Add(size)
 	g.pendingOps.Add(1)
-	p.done = func(index uint64, r engine.Result, err error) {
+	p.done = func(index uint64, r shard.Result, err error) {
 		n.pendingBytes.Add(-size)
 		g.pendingBytes.Add(-size)
 		g.pendingOps.Add(-1)
@@ -156,9 +156,9 @@ func (g *group) completeEntry(e *entry) {
 		e.fail(errors.Join(model.ErrFailed, a.err))
 		return
 	}
-	results, _ := a.result.([]engine.Result)
+	results, _ := a.result.([]shard.Result)
 	for i, p := range e.proposals {
-		var r engine.Result
+		var r shard.Result
 		if i < len(results) {
 			r = results[i]
 		}
@@ -169,6 +169,6 @@ func (g *group) completeEntry(e *entry) {
 
 func (e *entry) fail(err error) {
 	for _, p := range e.proposals {
-		p.done(0, engine.Result{}, err)
+		p.done(0, shard.Result{}, err)
 	}
 }

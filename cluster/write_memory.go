@@ -62,7 +62,7 @@ func (m *seriesMemory) record(name string, free *int64, historyFull bool) {
 // localFree returns this node's probe.Response.FreeSeriesBytes. A node with a full disk reports nothing. It may be unable
 // to flush, and thus to evict series, and one failed node must not block the new series of the cluster.
 func (m *seriesMemory) localFree() *int64 {
-	if used, limit := m.replicas.SeriesMemory(); limit > 0 && m.replicas.SpareBytes() >= 0 {
+	if used, limit := m.replicas.SeriesMemory(); limit > 0 && m.replicas.Disk().SpareBytes >= 0 {
 		return new(limit - used)
 	}
 	return nil
@@ -70,7 +70,7 @@ func (m *seriesMemory) localFree() *int64 {
 
 // localHistoryFull returns this node's probe.Response.HistoryFull. It is false if the disk is full; see localFree.
 func (m *seriesMemory) localHistoryFull() bool {
-	return m.replicas.HistoryFull() && m.replicas.SpareBytes() >= 0
+	return m.replicas.HistoryFull() && m.replicas.Disk().SpareBytes >= 0
 }
 
 // fullReplica returns a node that has a replica of a shard and no memory left for new series, or "". A learner
@@ -133,4 +133,23 @@ func (m *seriesMemory) peerHistoryFull(shard uint64) bool {
 	}
 	s := &current.Shards[shard]
 	return slices.ContainsFunc(s.Replicas, full) || full(s.Learner)
+}
+
+// byShard divides the memory of this node's series between the shards that have series. The strings that they share
+// are attributed in proportion.
+func (m *seriesMemory) byShard() map[int]int64 {
+	byShard := map[int]int64{}
+	var total int64
+	for i := range m.replicas.Len() {
+		if series, bytes := m.replicas.Shard(i).SeriesUsage(); series > 0 && bytes > 0 {
+			byShard[i] = bytes
+			total += bytes
+		}
+	}
+
+	used, _ := m.replicas.SeriesMemory()
+	for i, bytes := range byShard {
+		byShard[i] = int64(float64(used) * float64(bytes) / float64(total))
+	}
+	return byShard
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -29,10 +30,10 @@ type request struct {
 type part struct {
 	engine.Op
 	request *request
-	scanned engine.ScannedWrite // zero unless it is a valid write
+	scanned shard.ScannedWrite // zero unless it is a valid write
 
 	hasher      *leaderHasher // of abbreviated, or nil
-	abbreviated engine.ScannedWrite
+	abbreviated shard.ScannedWrite
 }
 
 // Commit implements engine.Committer. It sends each operation to its shard's leader, and waits until all are applied.
@@ -67,7 +68,7 @@ func newRequest(ctx context.Context, ops []engine.Op) *request {
 	r := &request{ctx: ctx, parts: make([]part, len(ops)), pending: len(ops), result: make(chan error, 1)}
 	r.write.Value = r
 	for i, op := range ops {
-		scanned, _ := engine.ScanWrite(op.Bytes)
+		scanned, _ := shard.ScanWrite(op.Bytes)
 		r.parts[i] = part{Op: op, request: r, scanned: scanned}
 		r.write.Count(scanned.Samples, len(op.Bytes))
 	}
@@ -155,7 +156,7 @@ func (m mergedOp) encodeIn(buf *opBuffer) []byte {
 	if len(m) == 1 {
 		return m[0].Bytes
 	}
-	writes := make([]*engine.ScannedWrite, len(m))
+	writes := make([]*shard.ScannedWrite, len(m))
 	for i, p := range m {
 		writes[i] = &p.scanned
 	}
@@ -168,12 +169,12 @@ func (m mergedOp) clone() mergedOp {
 		return nil
 	}
 	p := &part{Op: engine.Op{Shard: m[0].Shard, Retry: m[0].Retry, Bytes: m.encode()}}
-	p.scanned, _ = engine.ScanWrite(p.Bytes)
+	p.scanned, _ = shard.ScanWrite(p.Bytes)
 	return mergedOp{p}
 }
 
 // complete gives each part its share of the result, and responds to the requests that have all of theirs.
-func (m mergedOp) complete(index uint64, all engine.Result, fullNode string) {
+func (m mergedOp) complete(index uint64, all shard.Result, fullNode string) {
 	first := 0
 	for _, p := range m {
 		p.Index = index
@@ -191,8 +192,8 @@ func (m mergedOp) complete(index uint64, all engine.Result, fullNode string) {
 }
 
 // takeResult removes the outcomes of the next count series from a result, and returns them with positions relative to first.
-func takeResult(all *engine.Result, first, count int) engine.Result {
-	own := engine.Result{Shards: all.Shards}
+func takeResult(all *shard.Result, first, count int) shard.Result {
+	own := shard.Result{Shards: all.Shards}
 	for ; len(all.Refused) > 0 && all.Refused[0].Series < first+count; all.Refused = all.Refused[1:] {
 		refusal := all.Refused[0]
 		refusal.Series -= first

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -103,9 +104,9 @@ func TestRetryOmitsFailedRequest(t *testing.T) {
 	require.Empty(t, a.requiredKeys, "the positions have changed")
 	require.NotContains(t, string(a.op.encode()), string(keys[1]))
 
-	a.op.complete(7, engine.Result{Refused: []engine.Refusal{{Series: 0}}, TooOld: []engine.Loss{{Series: 1}}}, "")
-	require.Equal(t, engine.Result{Refused: []engine.Refusal{{}}}, writes[0].Value.parts[0].Result)
-	require.Equal(t, engine.Result{TooOld: []engine.Loss{{}}}, writes[2].Value.parts[0].Result)
+	a.op.complete(7, shard.Result{Refused: []shard.Refusal{{Series: 0}}, TooOld: []shard.Loss{{Series: 1}}}, "")
+	require.Equal(t, shard.Result{Refused: []shard.Refusal{{}}}, writes[0].Value.parts[0].Result)
+	require.Equal(t, shard.Result{TooOld: []shard.Loss{{}}}, writes[2].Value.parts[0].Result)
 	require.NoError(t, writes[2].Value.wait(t.Context()))
 }
 

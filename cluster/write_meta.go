@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -68,7 +69,7 @@ func (st *storage) recordsMatch(c *model.RecordChange) bool {
 // metaOutcome is the result of a proposal to the metadata group.
 type metaOutcome struct {
 	index   uint64
-	r       engine.Result
+	r       shard.Result
 	retried bool // an earlier attempt may have been applied
 }
 
@@ -91,7 +92,7 @@ func (n *Node) commitMeta(ctx context.Context, op []byte) (metaOutcome, error) {
 			op:         op,
 			origin:     rpc.OriginOf(ctx),
 			superseded: func() bool { return ctx.Err() != nil },
-			done:       func(index uint64, r engine.Result, err error) { done <- response{metaOutcome{index, r, retried}, err} },
+			done:       func(index uint64, r shard.Result, err error) { done <- response{metaOutcome{index, r, retried}, err} },
 		})
 		select {
 		case a := <-done:

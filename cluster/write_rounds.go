@@ -11,7 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -31,7 +31,7 @@ type proposalQueue struct {
 func (q *proposalQueue) submit(proposals ...*proposal) {
 	for i, err := range q.enqueue(proposals) {
 		if err != nil {
-			proposals[i].done(0, engine.Result{}, err)
+			proposals[i].done(0, shard.Result{}, err)
 		}
 	}
 }
@@ -40,7 +40,7 @@ func (q *proposalQueue) submit(proposals ...*proposal) {
 func (q *proposalQueue) enqueue(proposals []*proposal) []error {
 	w := &rounds.Write[[]*proposal]{}
 	for _, p := range proposals {
-		scanned, _ := engine.ScanWrite(p.op)
+		scanned, _ := shard.ScanWrite(p.op)
 		w.Count(scanned.Samples, len(p.op))
 		p.hasKeys = scanned.Keys > 0
 	}
@@ -57,7 +57,7 @@ func (q *proposalQueue) enqueue(proposals []*proposal) []error {
 		w.Value = append(w.Value, p)
 		pending.Add(1)
 		done := p.done
-		p.done = func(index uint64, r engine.Result, err error) {
+		p.done = func(index uint64, r shard.Result, err error) {
 			if pending.Add(-1) == 0 {
 				q.rounds.Done(w)
 			}
@@ -119,7 +119,7 @@ func (r *round) rejectSuperseded() {
 			if p.stamp.term == term {
 				return false
 			}
-			p.done(0, engine.Result{}, errSuperseded)
+			p.done(0, shard.Result{}, errSuperseded)
 			return true
 		})
 		if len(e.proposals) == 0 {

@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // translate replaces the labels in another node's write with series numbers, which are much shorter. It must be
@@ -22,11 +22,11 @@ import (
 func (g *group) translate(p *proposal) {
 	switch {
 	case g.id == wire.MetaGroup:
-	case engine.Evicts(p.op):
+	case shard.Evicts(p.op):
 		g.evictions.Add(1)
-		g.fingerprints.Forget(engine.EvictedNumbers(p.op))
+		g.fingerprints.Forget(shard.EvictedNumbers(p.op))
 		done := p.done
-		p.done = func(index uint64, r engine.Result, err error) {
+		p.done = func(index uint64, r shard.Result, err error) {
 			g.evictions.Add(-1)
 			done(index, r, err)
 		}

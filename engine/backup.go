@@ -50,7 +50,7 @@ type BackupOptions struct {
 	// replica's Offer.Data and a function that reads its blocks, and tries the next replica until a
 	// call succeeds. The offer must contain every write that was acknowledged before the call. If
 	// nil, the backup fails when Holds rejects a shard.
-	Elsewhere func(ctx context.Context, shard int, copy func(data []byte, fetch Fetch) error) error
+	Elsewhere func(ctx context.Context, shard int, copy func(data []byte, fetch shard.Fetch) error) error
 	// SkipHead omits data that is only in memory and in the WAL.
 	SkipHead bool
 	// Skip reports whether to omit the record with the given key. The records that a restored store cannot use,

@@ -129,7 +129,7 @@ func (b *backup) holds(i int) error {
 }
 
 // prepareCopy checks the partition of a replica, and removes any earlier copy of its shard.
-func (b *backup) prepareCopy(i int, p *Partition, minSplit int) (*shardCopy, error) {
+func (b *backup) prepareCopy(i int, p *shard.Partition, minSplit int) (*shardCopy, error) {
 	if p.LastSplit() < minSplit {
 		return nil, fmt.Errorf("%w: the replica has not applied the split to %d shards yet; retry later", model.ErrUnavailable, minSplit)
 	}
@@ -181,8 +181,8 @@ func (b *backup) copyHere(ctx context.Context, i, minSplit int) (_ *shardCopy, e
 
 // copyElsewhere copies the replica of another node.
 func (b *backup) copyElsewhere(ctx context.Context, i, minSplit int) (c *shardCopy, err error) {
-	err = b.o.Elsewhere(ctx, i, func(data []byte, fetch Fetch) error {
-		p, err := OfferedPartition(data)
+	err = b.o.Elsewhere(ctx, i, func(data []byte, fetch shard.Fetch) error {
+		p, err := shard.OfferedPartition(data)
 		if err == nil {
 			c, err = b.prepareCopy(i, p, minSplit)
 		}

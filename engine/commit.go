@@ -19,7 +19,7 @@ import (
 type Op struct {
 	Shard  int
 	Bytes  []byte // must not be modified until the commit completes
-	Result Result
+	Result shard.Result
 	Index  uint64 // index of the log entry that contains the operation
 	// FullNode, if not empty, is a node with a replica of the shard that has no memory left for new series.
 	// The error of the series that Result rejects names it.
@@ -28,18 +28,6 @@ type Op struct {
 	// The Committer must not replace their labels with numbers from a cache.
 	Retry bool
 }
-
-// Result is the outcome of an operation, and Refusal, Loss and Irregular are that of a series in it.
-//
-// Cluster only.
-type (
-	Result  = shard.Result
-	Refusal = shard.Refusal
-	Loss    = shard.Loss
-
-	Irregular    = shard.Irregular
-	Irregularity = shard.Irregularity
-)
 
 // changeRecordsUrgently also works in read-only mode.
 func (db *DB) changeRecordsUrgently(ctx context.Context, c *model.RecordChange) error {
@@ -352,7 +340,7 @@ func (l *localLog) applyBatch(b *logBatch) error {
 	defer l.db.applying.RUnlock()
 	if b.requests[0].alone {
 		e := &b.entries[0]
-		return (&Replicas{l.db}).Shard(int(e.Stream)).Split(context.Background(), e.Data, Mark{Applied: e.Index, Term: e.Term}, true)
+		return (&Replicas{l.db}).Replica(int(e.Stream)).Split(context.Background(), e.Data, shard.Mark{Applied: e.Index, Term: e.Term}, true)
 	}
 	if err := l.applyEntries(b); err != nil {
 		return err

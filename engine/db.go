@@ -72,8 +72,8 @@ type DB struct {
 	appenders       appenders
 	limiter         *limiter.Limiter
 	reserves        *limiter.Reserves
-	writeClock      atomic.Pointer[func() time.Time] // see Replicas.SetWriteClock
-	tolerateLowDisk atomic.Pointer[func() bool]      // see Replicas.TolerateLowDisk
+	writeClock      atomic.Pointer[func() time.Time] // see Replicas.SetWritePolicy
+	tolerateLowDisk atomic.Pointer[func() bool]      // see Replicas.SetWritePolicy
 	seriesErr       atomic.Pointer[error]            // see seriesLimitError
 	historyWritten  atomic.Pointer[time.Time]        // when this node last proposed historical series; nil after importPause
 	metadataRefused atomic.Int64                     // see Replicas.StoreMetadata

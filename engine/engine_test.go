@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 	"go.uber.org/goleak"
 
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -264,7 +265,7 @@ func TestModel(t *testing.T) {
 			day := (24 * time.Hour).Milliseconds()
 			last := f.clock.Now().UnixMilli() // of the samples written
 			type shardCut struct {
-				cut     *FrozenHead
+				cut     *shard.FrozenHead
 				applied uint64
 			}
 			cuts := map[int]shardCut{}
@@ -272,7 +273,7 @@ func TestModel(t *testing.T) {
 				for i, c := range cuts {
 					if rng.IntN(2) == 0 {
 						f.shards()[i].Unfreeze(c.cut)
-					} else if err := f.shards()[i].Persist(context.Background(), c.cut, Mark{Applied: c.applied, Term: 1}); err != nil {
+					} else if err := f.shards()[i].Persist(context.Background(), c.cut, shard.Mark{Applied: c.applied, Term: 1}); err != nil {
 						t.Fatal(err)
 					}
 					delete(cuts, i)

@@ -7,6 +7,3 @@ const activeJobsName = "jobs.active"
 
 // Jobs returns the registry through which flushes, compactions and all other jobs run.
 func (db *DB) Jobs() *budget.Jobs { return db.opts.Jobs }
-
-// Jobs returns the registry of DB.Jobs.
-func (r *Replicas) Jobs() *budget.Jobs { return r.db.opts.Jobs }

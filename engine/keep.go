@@ -7,18 +7,12 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
-	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// ErrDamaged is returned by KeepShard if a block is known to be corrupt.
-//
-// Cluster only.
-var ErrDamaged = shard.ErrDamaged
-
 // KeepShard creates a standalone data directory in dir, which must not exist, that contains only
 // the durable data of shard i. Blocks are hard-linked where possible, so they use no extra space
-// until the replica deletes them. It fails with ErrDamaged or a model.CorruptionError if a block is
+// until the replica deletes them. It fails with shard.ErrDamaged or a model.CorruptionError if a block is
 // corrupt.
 func (r *Replicas) KeepShard(ctx context.Context, i int, dir string) error {
 	return r.keep(dir, func(dir string) (err error) {

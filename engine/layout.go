@@ -27,17 +27,26 @@ func (r *Replicas) Grow(count int) error {
 	return r.db.set.Grow(count)
 }
 
-// AdoptLayout gives an empty data directory the layout of the cluster that it is joining, which must not
-// have fewer shards. Only a Committer that has not started yet may call it.
-func (r *Replicas) AdoptLayout(l model.Layout) error {
-	if r.db.set.Layout() == l {
+// AdoptLayout gives an empty data directory the HA replica label and the layout of the cluster that it is joining, which
+// must not have fewer shards. Only a Committer that has not started yet may call it.
+func (r *Replicas) AdoptLayout(l model.Layout, pairLabel string) error {
+	set := r.db.set
+	if set.PairLabel != pairLabel {
+		r.db.opts.Logger.Info("adopting the cluster's replica-label for the data directory", "label", pairLabel, "instead_of", set.PairLabel)
+		set.PairLabel = pairLabel
+		if err := set.WriteFormat(set.Layout(), set.Level()); err != nil {
+			return err
+		}
+	}
+
+	if set.Layout() == l {
 		return nil
 	}
-	r.db.set.SetBase(l.Base)
-	if err := r.db.set.WriteFormat(r.db.set.Layout(), r.Level()); err != nil {
+	set.SetBase(l.Base)
+	if err := set.WriteFormat(set.Layout(), set.Level()); err != nil {
 		return err
 	}
-	return r.db.set.Grow(l.Shards)
+	return set.Grow(l.Shards)
 }
 
 // RaiseBaseShards changes an empty data directory as if it had been created with count shards. It has no effect if the
@@ -70,11 +79,6 @@ func (db *DB) removeShard(s *shard.Shard) error {
 	return errors.Join(errs...)
 }
 
-// Behind reports whether the replica lacks a split that a layout includes.
-func (r *Replica) Behind(l model.Layout) bool {
-	return l.Shards > l.Base && r.s.Partition().LastSplit() < l.LastSplit(r.s.ID())
-}
-
 // commitEverywhere commits an operation in every shard, including those that a concurrent split creates.
 func (db *DB) commitEverywhere(ctx context.Context, op []byte) error {
 	for done := 0; done < len(db.shards()); {
@@ -105,14 +109,3 @@ func (db *DB) commitOps(ctx context.Context, ops []Op) error {
 // PairLabel returns the HA replica label that is ignored when series are assigned to shards, or ""
 // if there is none.
 func (r *Replicas) PairLabel() string { return r.db.set.PairLabel }
-
-// AdoptPairLabel sets the HA replica label of an empty data directory to that of the cluster it is
-// joining. Only a Committer that has not started yet may call it.
-func (r *Replicas) AdoptPairLabel(label string) error {
-	if r.db.set.PairLabel == label {
-		return nil
-	}
-	r.db.opts.Logger.Info("adopting the cluster's replica-label for the data directory", "label", label, "instead_of", r.db.set.PairLabel)
-	r.db.set.PairLabel = label
-	return r.db.set.WriteFormat(r.db.set.Layout(), r.Level())
-}

@@ -69,26 +69,6 @@ func (r *Replicas) SeriesMemory() (used, limit int64) {
 	return r.db.limiter.Usage().Bytes, r.db.limiter.MaxBytes()
 }
 
-// SeriesMemoryByShard divides the used memory of SeriesMemory between the shards that have series. The strings that
-// they share are attributed in proportion.
-//
-// Cluster only.
-func (r *Replicas) SeriesMemoryByShard() map[int]int64 {
-	byShard := map[int]int64{}
-	var total int64
-	for i, s := range r.db.shards() {
-		if series, bytes := s.SeriesUsage(); series > 0 && bytes > 0 {
-			byShard[i] = bytes
-			total += bytes
-		}
-	}
-	used, _ := r.SeriesMemory()
-	for i, bytes := range byShard {
-		byShard[i] = int64(float64(used) * float64(bytes) / float64(total))
-	}
-	return byShard
-}
-
 // ChargeSeriesMemory adds memory that the caller uses per series to that of this node's series. A negative delta
 // releases it.
 //

@@ -123,7 +123,10 @@ func (h *history) withLaggingShards() *objstoretest.Mem {
 		for _, c := range s.Sections {
 			data = append(data, [][]byte{b[c.Offset : c.Offset+c.Size]})
 			h.must(s.Entries(c, b[c.Offset:c.Offset+c.Size], func(e bucket.Entry) error {
-				p, err := ParseSplit(e.Data)
+				if !shard.IsSplit(e.Data) {
+					return nil
+				}
+				p, err := shard.ParseSplit(e.Data)
 				splits[p.LastSplit()] = true
 				return err
 			}))

@@ -576,7 +576,7 @@ func (r *recovery) persist(ctx context.Context) error {
 	}
 	for i, s := range r.db.shards() {
 		at := max(s.Applied(), r.log.Last(wal.StreamID(i)))
-		if err := s.Persist(ctx, s.Freeze(), Mark{Applied: at, Term: 1}); err != nil {
+		if err := s.Persist(ctx, s.Freeze(), shard.Mark{Applied: at, Term: 1}); err != nil {
 			return err
 		}
 	}

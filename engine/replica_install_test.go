@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -48,7 +49,7 @@ func TestInstallResumes(t *testing.T) {
 		return use(b)
 	}
 	install := func() error {
-		return to.shards()[0].Install(context.Background(), offer.Data, Mark{Applied: offer.Manifest.Applied, Term: 1}, fetch)
+		return to.shards()[0].Install(context.Background(), offer.Data, shard.Mark{Applied: offer.Manifest.Applied, Term: 1}, fetch)
 	}
 	if err := install(); !errors.Is(err, broken) {
 		t.Fatal(err)
@@ -101,7 +102,7 @@ func TestWaitsForInstall(t *testing.T) {
 	installed := make(chan error)
 	s := to.shards()[0]
 	go func() {
-		installed <- s.Install(t.Context(), offer.Data, Mark{Applied: offer.Manifest.Applied, Term: 1},
+		installed <- s.Install(t.Context(), offer.Data, shard.Mark{Applied: offer.Manifest.Applied, Term: 1},
 			func(context.Context, string, int64, int, func([]byte) error) error { once(); <-out; return silent })
 	}()
 	<-in
@@ -110,7 +111,7 @@ func TestWaitsForInstall(t *testing.T) {
 		"persist": func(ctx context.Context) error {
 			c := s.Freeze()
 			defer s.Unfreeze(c)
-			return s.Persist(ctx, c, Mark{})
+			return s.Persist(ctx, c, shard.Mark{})
 		},
 		"maintain": func(ctx context.Context) error { return s.Maintain(ctx, start) },
 		"offer":    func(ctx context.Context) error { _, err := s.Offer(ctx); return err },

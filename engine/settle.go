@@ -15,7 +15,7 @@ import (
 // Each shard is consistent after every step, so Settle can be repeated after a crash. Only a
 // Committer that has not started yet may call it. skip identifies the caller's own log entries,
 // which are not applied.
-func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark func(Mark) Mark) error {
+func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark func(shard.Mark) shard.Mark) error {
 	db := r.db
 	if err := db.replay(skip); err != nil {
 		return err
@@ -24,7 +24,7 @@ func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark
 		return err
 	}
 	for i := range r.Len() {
-		if err := r.Shard(i).Settle(ctx, mark); err != nil {
+		if err := r.Replica(i).Settle(ctx, mark); err != nil {
 			return err
 		}
 	}
@@ -32,22 +32,22 @@ func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark
 }
 
 // Settle is Replicas.Settle for one replica that has applied all of its entries in the WAL.
-func (r *Replica) Settle(ctx context.Context, mark func(Mark) Mark) error {
+func (r *Replica) Settle(ctx context.Context, mark func(shard.Mark) shard.Mark) error {
 	log, m := r.db.log, r.s.Manifest()
-	at := Mark{Applied: m.Applied, Term: m.Term}
+	at := shard.Mark{Applied: m.Applied, Term: m.Term}
 	if last := log.Last(r.id); last > max(m.Applied, log.Base(r.id)) {
 		e, err := log.Get(r.id, last)
 		if err != nil {
 			return err
 		}
-		at = Mark{Applied: last, Term: e.Term}
+		at = shard.Mark{Applied: last, Term: e.Term}
 	}
 	if at.Applied == 0 { // Raft ignores a configuration at index 0
 		e := wal.Entry{Stream: r.id, Index: 1, Term: 1, Data: shard.PayloadHeader(nil)}
 		if err := log.Append([]wal.Entry{e}); err != nil {
 			return err
 		}
-		at = Mark{Applied: e.Index, Term: e.Term}
+		at = shard.Mark{Applied: e.Index, Term: e.Term}
 	}
 	if err := r.s.Persist(ctx, r.s.Freeze(), mark(at)); err != nil {
 		return err

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,9 +12,22 @@ import (
 
 // This file limits the disk space that replication uses. Package diskspace describes the stages.
 
-// DiskCritical reports whether less than half of Options.MinFreeBytes is free, so that ReserveEntries accepts only
-// essential entries.
-func (r *Replicas) DiskCritical() bool { return r.db.disk.Critical() }
+// DiskState describes the free space of the data directory as of the last check.
+//
+// Cluster only.
+type DiskState struct {
+	// ReadOnly reports that less than Options.MinFreeBytes is free.
+	ReadOnly bool
+	// Critical reports that less than half of that is free, so that ReserveEntries accepts only essential entries.
+	Critical bool
+	// SpareBytes is the space above Options.MinFreeBytes. It is math.MaxInt64 if free space is not checked.
+	SpareBytes int64
+}
+
+// Disk returns the state of the disk. It does not block.
+func (r *Replicas) Disk() DiskState {
+	return DiskState{ReadOnly: r.db.disk.ReadOnly(), Critical: r.db.disk.Critical(), SpareBytes: r.db.disk.Spare()}
+}
 
 // CheckEntries returns ErrNoSpace unless log entries of this size leave half of Options.MinFreeBytes free.
 func (r *Replicas) CheckEntries(bytes int64) error { return r.db.disk.CheckEntries(bytes) }
@@ -58,27 +70,13 @@ func (r *Replica) reserveInstall(ctx context.Context, data []byte) (release func
 }
 
 // whileSpaceLasts returns a Fetch that fails with ErrNoSpace before the data disk is full.
-func (r *Replica) whileSpaceLasts(fetch Fetch) Fetch {
+func (r *Replica) whileSpaceLasts(fetch shard.Fetch) shard.Fetch {
 	return func(ctx context.Context, name string, off int64, n int, use func([]byte) error) error {
 		if err := r.db.disk.CheckTransfer(diskspace.TierBytes{shard.Hot: int64(n)}); err != nil {
 			return err
 		}
 		return fetch(ctx, name, off, n, use)
 	}
-}
-
-// IsWrite reports whether an operation stores samples.
-//
-// Cluster only.
-func IsWrite(op []byte) bool { return shard.IsWrite(op) }
-
-// StartsWithWrite reports whether the first operation in the payload of a shard's log entry stores samples.
-//
-// Cluster only.
-func StartsWithWrite(payload []byte) bool {
-	var header [1]byte
-	op, ok := bytes.CutPrefix(payload, shard.PayloadHeader(header[:0]))
-	return ok && shard.IsWrite(op)
 }
 
 // storedBytes estimates the disk space of the shards after a flush. It is 0 until they are loaded.

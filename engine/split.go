@@ -82,15 +82,7 @@ func (db *DB) SplitStatus() SplitStatus {
 // Server only.
 func (db *DB) ShardBytes(i int) (local, tiered int64) {
 	s := db.shards()[i].Stats()
-	return localBytes(&s), s.Objects.Bytes
-}
-
-func localBytes(s *shard.Stats) int64 {
-	n := s.HeadBytes
-	for _, b := range s.BlockBytes {
-		n += b
-	}
-	return n
+	return s.LocalBytes(), s.Objects.Bytes
 }
 
 // SplitStatus is DB.SplitStatus.
@@ -104,7 +96,7 @@ func (db *DB) ApplyingSplit() bool { return db.set.LacksSplit() }
 
 // applySplit applies a log entry for which shard.IsSplit is true. With fork, the new shard gets its
 // half of the data, and forked reports that its log must be reset to the entry's index.
-func (db *DB) applySplit(ctx context.Context, s *shard.Shard, payload []byte, at Mark, fork bool) (p *Partition, forked bool, err error) {
+func (db *DB) applySplit(ctx context.Context, s *shard.Shard, payload []byte, at shard.Mark, fork bool) (p *shard.Partition, forked bool, err error) {
 	if p, err = shard.ParseSplit(payload); err != nil {
 		return nil, false, err
 	}
@@ -130,48 +122,18 @@ func (db *DB) applySplit(ctx context.Context, s *shard.Shard, payload []byte, at
 
 // applyEntry applies a WAL entry outside of Raft. After a split, the log of the new shard must be made to
 // continue after its manifest; see checkLogReaches.
-func (db *DB) applyEntry(s *shard.Shard, index, term uint64, payload []byte) ([]Result, error) {
+func (db *DB) applyEntry(s *shard.Shard, index, term uint64, payload []byte) ([]shard.Result, error) {
 	if !shard.IsSplit(payload) {
 		return s.Apply(index, payload)
 	}
-	_, _, err := db.applySplit(context.Background(), s, payload, Mark{Applied: index, Term: term}, true)
-	return []Result{{}}, err
+	_, _, err := db.applySplit(context.Background(), s, payload, shard.Mark{Applied: index, Term: term}, true)
+	return []shard.Result{{}}, err
 }
 
-// Partition describes the series of a shard after a split.
-//
-// Cluster only.
-type Partition = shard.Partition
-
-// ParseSplit returns the partition of the shard after a log entry, or nil if the entry is not a split.
-//
-// Cluster only.
-func ParseSplit(payload []byte) (*Partition, error) {
-	if !shard.IsSplit(payload) {
-		return nil, nil
-	}
-	return shard.ParseSplit(payload)
-}
-
-// WithoutFork returns a split that does not fill the new shard, because that already exists independently.
-//
-// Cluster only.
-func WithoutFork(split []byte) []byte { return shard.WithoutFork(split) }
-
-// Forks reports whether a split that ParseSplit has accepted fills the new shard.
-//
-// Cluster only.
-func Forks(split []byte) bool { return shard.Forks(split) }
-
-// OfferedPartition returns the partition of the replica that made an offer, or nil if it has none.
-//
-// Cluster only.
-func OfferedPartition(data []byte) (*Partition, error) { return shard.OfferedPartition(data) }
-
-// Split replaces Apply for an entry that ParseSplit recognizes. It also flushes the replica, with the mark
+// Split replaces Apply for an entry that shard.IsSplit recognizes. It also flushes the replica, with the mark
 // at. With fork, it fills this node's replica of the new shard, unless that already has data. That replica
 // then has the same mark, and its log continues after it; it must not be in use.
-func (r *Replica) Split(ctx context.Context, payload []byte, at Mark, fork bool) error {
+func (r *Replica) Split(ctx context.Context, payload []byte, at shard.Mark, fork bool) error {
 	p, forked, err := r.db.applySplit(ctx, r.s, payload, at, fork)
 	if err == nil && forked {
 		err = r.db.log.Reset(wal.StreamID(p.Child()), at.Applied)

@@ -165,7 +165,7 @@ func (e *earlyLog) enter(a *appender, size, maxSeries int) (wal.Pending, error) 
 	for i := range a.commits {
 		c := &a.commits[i]
 		c.Index = e.mu.next[c.Shard]
-		entries[i] = wal.Entry{Stream: wal.StreamID(c.Shard), Index: c.Index, Term: 1, Data: JoinPayload(nil, c.Bytes)}
+		entries[i] = wal.Entry{Stream: wal.StreamID(c.Shard), Index: c.Index, Term: 1, Data: shard.JoinPayload(nil, c.Bytes)}
 		e.mu.next[c.Shard]++
 		e.mu.series[c.Shard] += len(a.items[c.Shard])
 	}

@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/strandline-db/strandline/engine/internal/metastore"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -70,7 +71,7 @@ func conflict(c *model.RecordChange, failed []int) error {
 // applied.
 //
 // Cluster only.
-func Conflict(c *model.RecordChange, r *Result) error {
+func Conflict(c *model.RecordChange, r *shard.Result) error {
 	if len(r.Refused) == 0 {
 		return nil
 	}
@@ -94,18 +95,18 @@ func (l *localLog) ChangeRecords(_ context.Context, c *model.RecordChange) error
 // ChangeRecords applies the changes in one entry of the metadata log. An entry that was applied
 // before a restart is not applied again. It returns one result per change, which identifies each
 // failed guard by its position; see Conflict.
-func (r *Replicas) ChangeRecords(index uint64, changes []model.RecordChange) ([]Result, error) {
-	if r.ReadOnly() {
+func (r *Replicas) ChangeRecords(index uint64, changes []model.RecordChange) ([]shard.Result, error) {
+	if r.db.disk.ReadOnly() {
 		_ = r.db.claimSpace(0) // a committed entry must be applied in any case
 	}
 	failed, err := r.db.meta.ChangeRecords(index, changes)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]Result, len(changes))
+	out := make([]shard.Result, len(changes))
 	for i, guards := range failed {
 		for _, g := range guards {
-			out[i].Refused = append(out[i].Refused, Refusal{Series: g})
+			out[i].Refused = append(out[i].Refused, shard.Refusal{Series: g})
 		}
 	}
 	return out, nil

@@ -330,7 +330,7 @@ func TestFeedTellsOfInstall(t *testing.T) {
 		b, err := from.shards()[0].ReadBlock(nil, name, off, n)
 		return errors.Join(err, use(b))
 	}
-	if err := to.shards()[0].Install(context.Background(), offer.Data, Mark{Applied: offer.Manifest.Applied, Term: 1}, fetch); err != nil {
+	if err := to.shards()[0].Install(context.Background(), offer.Data, shard.Mark{Applied: offer.Manifest.Applied, Term: 1}, fetch); err != nil {
 		t.Fatal(err)
 	}
 	if err := offer.Release(); err != nil {
@@ -362,7 +362,7 @@ func payloadOf(t *testing.T, f *fixture, ls labels.Labels, at int64) []byte {
 	lim := f.limits()
 	var res model.AppendResult
 	a.encode(b, &lim, &res)
-	return JoinPayload(nil, a.ops[0].Bytes(&lim))
+	return shard.JoinPayload(nil, a.ops[0].Bytes(&lim))
 }
 
 // BenchmarkApplied appends scrapes of 10,000 series, with as many feeds as the name

@@ -10,11 +10,6 @@ import (
 	"github.com/strandline-db/strandline/shard"
 )
 
-// ObjectRef identifies a block in the object store.
-//
-// Cluster only.
-type ObjectRef = shard.ObjectRef
-
 // MaintainTier runs the work of the object-store tier that is due. It uploads old blocks of the shards
 // that this node leads, and replaces local blocks with uploaded ones. If Objects.TierAfter is 0, it
 // downloads them instead. The engine calls it in the background. Tests and tools may also call it.
@@ -33,7 +28,7 @@ func (db *DB) MaintainTier(ctx context.Context) (err error) {
 
 // VerifyObject returns nil if the local replica of a shard has the same samples for an open seal as an
 // object that another replica has uploaded, and can access the object. It must have applied the seal.
-func (r *Replicas) VerifyObject(ctx context.Context, i int, seal uint64, o ObjectRef) error {
+func (r *Replicas) VerifyObject(ctx context.Context, i int, seal uint64, o shard.ObjectRef) error {
 	return r.db.tier.VerifyObject(ctx, i, seal, o)
 }
 
@@ -84,10 +79,8 @@ func (db *DB) tierStatus(st *Stats) TierStatus {
 	return out
 }
 
-// Tier returns TierStatus.Bytes and TierStatus.Error for the local replica of one shard.
-func (r *Replicas) Tier(i int) (bytes int64, failure string) {
-	return r.db.shards()[i].Stats().Objects.Bytes, r.db.tier.Failure(i, i+1)
-}
+// TierFailure returns TierStatus.Error for the local replica of one shard.
+func (r *Replicas) TierFailure(i int) string { return r.db.tier.Failure(i, i+1) }
 
 func tierFigures() []figure {
 	g := prometheus.GaugeValue

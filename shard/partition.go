@@ -105,6 +105,11 @@ func OfferedPartition(data []byte) (*Partition, error) {
 // part in a split.
 func (s *Shard) Partition() *Partition { return s.head.partition.Load() }
 
+// Behind reports whether the shard lacks a split that a layout includes.
+func (s *Shard) Behind(l model.Layout) bool {
+	return l.Shards > l.Base && s.Partition().LastSplit() < l.LastSplit(s.ID())
+}
+
 // Partition returns the shard's partition at the time of the selection.
 func (sel *Selection) Partition() *Partition { return sel.partition }
 

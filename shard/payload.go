@@ -157,6 +157,19 @@ func AppendDropOp(dst []byte, numbers []uint32) []byte {
 // PayloadHeader starts a payload; operations are appended after it.
 func PayloadHeader(dst []byte) []byte { return append(dst, payloadVersion) }
 
+// JoinPayload appends an operation to the payload of a log entry. Start with a nil payload.
+func JoinPayload(dst, op []byte) []byte {
+	if len(dst) == 0 {
+		dst = PayloadHeader(dst)
+	}
+	return append(dst, op...)
+}
+
+// StartsWithWrite reports whether the first operation in a payload stores samples.
+func StartsWithWrite(payload []byte) bool {
+	return len(payload) > 0 && payload[0] == payloadVersion && IsWrite(payload[1:])
+}
+
 // reader walks a payload. After the first malformed byte every call returns zero.
 type reader struct{ varint.Reader }
 

@@ -152,6 +152,15 @@ type Stats struct {
 	Objects ObjectStats
 }
 
+// LocalBytes returns the size of the shard in memory and on the local disks.
+func (s Stats) LocalBytes() int64 {
+	n := s.HeadBytes
+	for _, b := range s.BlockBytes {
+		n += b
+	}
+	return n
+}
+
 // Stats returns the shard's figures.
 func (s *Shard) Stats() Stats {
 	st := s.head.stats()

@@ -15,7 +15,7 @@ var arrows = map[string][]string{
 	"wal":     {},
 	"shard":   {"wal"},
 	"engine":  {"shard", "wal"},
-	"cluster": {"engine", "wal", "shard/model", "wal/vfs", "wal/clock"},
+	"cluster": {"engine", "shard", "wal"},
 	"query":   {"shard/model", "wal/vfs", "wal/clock", "wal/varint"},
 	"server":  {"query", "shard/model", "wal/vfs", "wal/clock"},
 }
@@ -24,7 +24,7 @@ var arrows = map[string][]string{
 // they may import.
 var alone = map[string][]string{
 	"cluster/placement":        {"shard/model"},
-	"cluster/internal/raftlog": {"engine", "shard/model", "wal"},
+	"cluster/internal/raftlog": {"shard", "wal"},
 	"cluster/rpc":              {"shard/model", "wal/clock", "wal/varint", "wal/vfs"},
 }
 

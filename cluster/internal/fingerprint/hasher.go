@@ -4,7 +4,7 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 const (
@@ -53,7 +53,7 @@ func (h *Hasher) marked(buf, key []byte) []byte {
 func (h *Hasher) Abbreviate(dst, op []byte, keep []int) (_ []byte, ok bool) {
 	buf := newBuffer()
 	position := -1
-	return engine.RewriteKeys(dst, op, func(key []byte) (uint32, []byte) {
+	return shard.RewriteKeys(dst, op, func(key []byte) (uint32, []byte) {
 		position++
 		if len(keep) > 0 && keep[0] == position {
 			keep = keep[1:]

@@ -3,7 +3,7 @@ package fingerprint
 import (
 	"sync"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // entryBytes is the average memory of a series in a Table. It varies from 20 to 40 bytes with the load of the map.
@@ -40,7 +40,7 @@ func (t *Table) Resolve(term uint64, op []byte) (resolved []byte, unknown []int,
 		numbers = nil
 	}
 	position := -1
-	resolved, ok = engine.RewriteKeys(op[:0], op, func(key []byte) (uint32, []byte) {
+	resolved, ok = shard.RewriteKeys(op[:0], op, func(key []byte) (uint32, []byte) {
 		position++
 		if len(key) != 1+size || key[0] != marker {
 			return 0, key
@@ -63,7 +63,7 @@ func (t *Table) Resolve(term uint64, op []byte) (resolved []byte, unknown []int,
 // A new series has no number yet, so its labels are sent with its first two samples, and once more in each later term.
 func (t *Table) Learn(term uint64, h *Hasher, op []byte, lookup func(key []byte) uint32) []byte {
 	buf := newBuffer()
-	translated, ok := engine.RewriteKeys(nil, op, func(key []byte) (uint32, []byte) {
+	translated, ok := shard.RewriteKeys(nil, op, func(key []byte) (uint32, []byte) {
 		number := lookup(key)
 		if number != 0 {
 			t.add(term, fingerprint(h.marked(buf, key)[1:]), number)

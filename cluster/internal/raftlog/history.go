@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // configurationsKept is how many configurations are remembered: one that may be overruled, and
@@ -19,7 +19,7 @@ type History struct {
 	mu struct {
 		sync.Mutex
 		configurations []Configuration
-		terms          []engine.TermStart
+		terms          []shard.TermStart
 	}
 }
 
@@ -50,7 +50,7 @@ func (l *History) cut(first uint64) {
 
 func (l *History) cutLocked(first uint64) {
 	l.mu.configurations = slices.DeleteFunc(l.mu.configurations, func(c Configuration) bool { return c.Index >= first })
-	l.mu.terms = slices.DeleteFunc(l.mu.terms, func(t engine.TermStart) bool { return t.Index >= first })
+	l.mu.terms = slices.DeleteFunc(l.mu.terms, func(t shard.TermStart) bool { return t.Index >= first })
 }
 
 // Configurations returns the newest configurations.
@@ -60,7 +60,7 @@ func (l *History) Configurations() []Configuration {
 	return slices.Clone(l.mu.configurations)
 }
 
-func (l *History) terms() []engine.TermStart {
+func (l *History) terms() []shard.TermStart {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.mu.terms)
@@ -93,7 +93,7 @@ func (c *Configuration) HasMajority(are func(raft.ServerID) bool) bool {
 // NewestConfigurations returns the newest configuration of a log that is known to be committed, and
 // the one behind it if there is one. There can't be more: a leader changes the members only when
 // the last change is committed.
-func NewestConfigurations(at *engine.Mark, logged []Configuration, commit uint64) []Configuration {
+func NewestConfigurations(at *shard.Mark, logged []Configuration, commit uint64) []Configuration {
 	var out []Configuration
 	if len(at.Configuration) > 0 {
 		out = append(out, Configuration{at.ConfigurationIndex, at.Configuration})

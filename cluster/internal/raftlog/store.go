@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 )
@@ -28,7 +28,7 @@ type Options struct {
 	// followers before they are durable here. Nil: none may.
 	SendsEarly func([]*raft.Log) bool
 	// Flushed is the group's last flush; false if there is none that knows a configuration.
-	Flushed func() (engine.Mark, bool)
+	Flushed func() (shard.Mark, bool)
 	// Applied is the last entry that the state machine has consumed: none up to it is ever
 	// overruled.
 	Applied  func() uint64

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -21,7 +21,7 @@ func TestFrontUpToTheEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(&Options{Log: log, Stream: 1, Fail: func(err error) { t.Error(err) }, Applied: func() uint64 { return 0 }, Flushed: func() (engine.Mark, bool) { return engine.Mark{Applied: 3, Term: 1}, true }})
+	s := New(&Options{Log: log, Stream: 1, Fail: func(err error) { t.Error(err) }, Applied: func() uint64 { return 0 }, Flushed: func() (shard.Mark, bool) { return shard.Mark{Applied: 3, Term: 1}, true }})
 	store := func(index, term uint64) {
 		t.Helper()
 		if err := s.StoreLog(&raft.Log{Index: index, Term: term, Data: []byte("x")}); err != nil {
@@ -70,13 +70,13 @@ func TestTermHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leads, at := true, engine.Mark{}
+	leads, at := true, shard.Mark{}
 	open := func() *Store {
 		return New(&Options{Log: log, Stream: 1, Fail: func(err error) { t.Error(err) }, Leads: func() bool { return leads },
-			Applied: func() uint64 { return at.Applied }, Flushed: func() (engine.Mark, bool) { return at, true }})
+			Applied: func() uint64 { return at.Applied }, Flushed: func() (shard.Mark, bool) { return at, true }})
 	}
 	s := open()
-	store := func(index, term uint64, kind raft.LogType) engine.TermStart {
+	store := func(index, term uint64, kind raft.LogType) shard.TermStart {
 		t.Helper()
 		l := &raft.Log{Index: index, Term: term, Type: kind}
 		if err := s.StoreLog(l); err != nil {
@@ -84,7 +84,7 @@ func TestTermHistory(t *testing.T) {
 		}
 		return termStart(l)
 	}
-	check := func(last uint64, want ...engine.TermStart) {
+	check := func(last uint64, want ...shard.TermStart) {
 		t.Helper()
 		if got := s.Terms(last); !slices.Equal(got, want) {
 			t.Errorf("up to %d: %+v, want %+v", last, got, want)
@@ -109,7 +109,7 @@ func TestTermHistory(t *testing.T) {
 	}
 	store(5, 4, raft.LogCommand)
 	check(5, second, fourth)
-	at = engine.Mark{Applied: 3, Term: 2, Terms: s.Terms(3)}
+	at = shard.Mark{Applied: 3, Term: 2, Terms: s.Terms(3)}
 	if err := s.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)
 	}
@@ -129,9 +129,9 @@ func TestTermHistory(t *testing.T) {
 
 // TestSameTerms: histories are compared as far back as both go.
 func TestSameTerms(t *testing.T) {
-	a, b, c, other := engine.TermStart{Index: 2, Term: 1, Leadership: 1}, engine.TermStart{Index: 5, Term: 2, Leadership: 2},
-		engine.TermStart{Index: 9, Term: 4, Leadership: 3}, engine.TermStart{Index: 5, Term: 2, Leadership: 7}
-	type list = []engine.TermStart
+	a, b, c, other := shard.TermStart{Index: 2, Term: 1, Leadership: 1}, shard.TermStart{Index: 5, Term: 2, Leadership: 2},
+		shard.TermStart{Index: 9, Term: 4, Leadership: 3}, shard.TermStart{Index: 5, Term: 2, Leadership: 7}
+	type list = []shard.TermStart
 	for _, x := range []struct {
 		ours, theirs list
 		same         bool

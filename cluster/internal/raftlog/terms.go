@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // Every leader's term begins with an entry of Raft's own, a no-op. The term history of a replica is
@@ -38,14 +38,14 @@ func signTerm(ls []*raft.Log) {
 }
 
 // termStart is what a no-op tells.
-func termStart(l *raft.Log) engine.TermStart {
-	t := engine.TermStart{Index: l.Index, Term: l.Term}
+func termStart(l *raft.Log) shard.TermStart {
+	t := shard.TermStart{Index: l.Index, Term: l.Term}
 	t.Leadership, _ = binary.Uvarint(l.Data) // 0: of a node of an earlier version
 	return t
 }
 
 // Terms returns the term history up to an entry, which is not before the last flush.
-func (s *Store) Terms(last uint64) []engine.TermStart {
+func (s *Store) Terms(last uint64) []shard.TermStart {
 	at, _ := s.o.Flushed()
 	all := slices.Clone(at.Terms)
 	for _, t := range s.History.terms() {
@@ -57,11 +57,11 @@ func (s *Store) Terms(last uint64) []engine.TermStart {
 }
 
 // SameTerms tells whether two histories agree up to an entry, as far back as both go.
-func SameTerms(a, b []engine.TermStart, last uint64) bool {
+func SameTerms(a, b []shard.TermStart, last uint64) bool {
 	if len(a) == 0 || len(b) == 0 {
 		return true
 	}
 	first := max(a[0].Index, b[0].Index)
-	outside := func(t engine.TermStart) bool { return t.Index < first || t.Index > last }
+	outside := func(t shard.TermStart) bool { return t.Index < first || t.Index > last }
 	return slices.Equal(slices.DeleteFunc(slices.Clone(a), outside), slices.DeleteFunc(slices.Clone(b), outside))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -121,9 +122,8 @@ func (f fakeCommitter) Commit(_ context.Context, ops []engine.Op) error {
 		op := &ops[i]
 		for _, name := range f.c.m.Shards[op.Shard].Replicas {
 			if n := f.c.nodes[name]; !n.isolated.Load() {
-				r := n.replicas.Shard(op.Shard)
-				op.Index = r.Applied() + 1
-				if _, err := r.Apply(op.Index, engine.JoinPayload(nil, op.Bytes)); err != nil {
+				op.Index = n.replicas.Shard(op.Shard).Applied() + 1
+				if _, err := n.replicas.Replica(op.Shard).Apply(op.Index, shard.JoinPayload(nil, op.Bytes)); err != nil {
 					return err
 				}
 			}

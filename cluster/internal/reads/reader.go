@@ -217,5 +217,5 @@ func (r *reader) Metadata(ctx context.Context, metric string) ([]model.Metadata,
 			p.noteAge(meta.Staleness(p.svc.opts.Now()))
 		}
 	}
-	return (*Service)(r).opts.Replicas.Reader(nil).Metadata(ctx, metric)
+	return (*Service)(r).opts.Replicas.ReaderOf(model.Layout{}, nil).Metadata(ctx, metric)
 }

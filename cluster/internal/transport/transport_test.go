@@ -14,7 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/raftlog"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -45,7 +45,7 @@ func TestMixedAppends(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	s := raftlog.New(&raftlog.Options{Log: log, Stream: 1, Fail: func(err error) { t.Error(err) }, Applied: func() uint64 { return 0 }, Flushed: func() (engine.Mark, bool) { return engine.Mark{Applied: 2, Term: 5}, true }})
+	s := raftlog.New(&raftlog.Options{Log: log, Stream: 1, Fail: func(err error) { t.Error(err) }, Applied: func() uint64 { return 0 }, Flushed: func() (shard.Mark, bool) { return shard.Mark{Applied: 2, Term: 5}, true }})
 	for i := range uint64(3) {
 		if err := s.StoreLog(&raft.Log{Index: i + 1, Term: 5, Data: []byte("x")}); err != nil {
 			t.Fatal(err)

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -40,7 +40,7 @@ func PutFeedBatch(dst []byte, b *model.FeedBatch, room int) []byte {
 		samples = binary.AppendVarint(binary.AppendVarint(samples, x.T-prev), x.ST)
 		prev = x.T
 		if samples = PutBool(samples, x.Hist != nil); x.Hist != nil {
-			samples = PutBytes(samples, engine.AppendHistogram(nil, x.Hist))
+			samples = PutBytes(samples, shard.AppendHistogram(nil, x.Hist))
 		} else {
 			samples = binary.LittleEndian.AppendUint64(samples, math.Float64bits(x.V))
 		}
@@ -84,7 +84,7 @@ func (d *Decoder) FeedBatch(b *model.FeedBatch) {
 		prev += d.Varint()
 		x.T, x.ST = prev, d.Varint()
 		if d.Bool() {
-			h, err := engine.DecodeHistogram(d.Bytes(), x.T, x.ST)
+			h, err := shard.DecodeHistogram(d.Bytes(), x.T, x.ST)
 			if err != nil {
 				d.Bad = true
 				return

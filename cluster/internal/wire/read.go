@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -63,7 +63,7 @@ func PutColumns(dst []byte, c *model.Columns, at Offset, room int) (_ []byte, ne
 	for next.Floats == len(c.T) && next.Histograms < len(c.Hist) && (n == 0 || len(dst)+len(hists) < end) {
 		h := &c.Hist[next.Histograms]
 		hists = binary.AppendVarint(binary.AppendVarint(hists, h.T-prev), h.ST)
-		hists = PutBytes(hists, engine.AppendHistogram(nil, h))
+		hists = PutBytes(hists, shard.AppendHistogram(nil, h))
 		prev, next.Histograms, n = h.T, next.Histograms+1, n+1
 	}
 	dst = append(PutUvarints(dst, uint64(n)), hists...)
@@ -125,7 +125,7 @@ func (d *Decoder) Columns(c *model.Columns) (more bool) {
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		prev += d.Varint()
 		st := d.Varint()
-		h, err := engine.DecodeHistogram(d.Bytes(), prev, st)
+		h, err := shard.DecodeHistogram(d.Bytes(), prev, st)
 		if err != nil {
 			d.Bad = true
 			return false

@@ -1,9 +1,9 @@
 package wire
 
-import "github.com/strandline-db/strandline/engine"
+import "github.com/strandline-db/strandline/shard"
 
 // PutOutcome encodes the result of a forwarded operation, without its irregular series.
-func PutOutcome(dst []byte, index uint64, r *engine.Result) []byte {
+func PutOutcome(dst []byte, index uint64, r *shard.Result) []byte {
 	dst = PutUvarints(dst, index, uint64(len(r.Refused)))
 	for _, x := range r.Refused {
 		dst = PutBool(PutUvarints(dst, uint64(x.Series)), x.Gone)
@@ -18,13 +18,13 @@ func PutOutcome(dst []byte, index uint64, r *engine.Result) []byte {
 	return dst
 }
 
-func (d *Decoder) Outcome() (index uint64, r engine.Result) {
+func (d *Decoder) Outcome() (index uint64, r shard.Result) {
 	index = d.Uvarint()
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		r.Refused = append(r.Refused, engine.Refusal{Series: d.Count(), Gone: d.Bool()})
+		r.Refused = append(r.Refused, shard.Refusal{Series: d.Count(), Gone: d.Bool()})
 	}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		x := engine.Loss{Series: d.Count()}
+		x := shard.Loss{Series: d.Count()}
 		x.Samples = d.Count()
 		x.Histograms = d.Count()
 		x.Exemplars = d.Count()

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 // Write is one operation in a request of rpc.KindWrites.
@@ -63,7 +63,7 @@ type WriteResult struct {
 	Unknown []int // WriteResend: the ascending positions of the keys that the leader requires
 
 	Index  uint64 // WriteApplied
-	Result engine.Result
+	Result shard.Result
 
 	ErrorCode uint64 // WriteFailed; see rpc.ErrorCode
 	ErrorText string
@@ -107,7 +107,7 @@ func (d *Decoder) WriteResults() (results []WriteResult) {
 
 func (d *Decoder) writeResult() WriteResult {
 	r := WriteResult{Status: WriteStatus(d.Byte())}
-	var irregular []engine.Irregular
+	var irregular []shard.Irregular
 	if r.Status == writeAppliedIrregular {
 		r.Status = WriteApplied
 		irregular = d.irregular()
@@ -134,11 +134,11 @@ func (d *Decoder) writeResult() WriteResult {
 	return r
 }
 
-// irregularityBits is the size of a engine.Irregularity in an encoded list.
+// irregularityBits is the size of a shard.Irregularity in an encoded list.
 const irregularityBits = 2
 
 // putIrregular encodes a list in ascending order of its series. Every gauge that falls is in it, so most entries take one byte.
-func putIrregular(dst []byte, list []engine.Irregular) []byte {
+func putIrregular(dst []byte, list []shard.Irregular) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(list)))
 	previous := 0
 	for _, x := range list {
@@ -148,12 +148,12 @@ func putIrregular(dst []byte, list []engine.Irregular) []byte {
 	return dst
 }
 
-func (d *Decoder) irregular() (list []engine.Irregular) {
+func (d *Decoder) irregular() (list []shard.Irregular) {
 	series := 0
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		entry := d.Count()
 		series += entry >> irregularityBits
-		list = append(list, engine.Irregular{Series: series, How: engine.Irregularity(entry & (1<<irregularityBits - 1))})
+		list = append(list, shard.Irregular{Series: series, How: shard.Irregularity(entry & (1<<irregularityBits - 1))})
 	}
 	return list
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 )
 
 func TestWritesFormat(t *testing.T) {
@@ -24,9 +24,9 @@ func TestWritesFormat(t *testing.T) {
 
 	results := []WriteResult{
 		{Status: WriteResend, Unknown: []int{0, 5}},
-		{Status: WriteApplied, Index: 7, Result: engine.Result{Refused: []engine.Refusal{{Series: 3, Gone: true}}, Shards: 8}},
+		{Status: WriteApplied, Index: 7, Result: shard.Result{Refused: []shard.Refusal{{Series: 3, Gone: true}}, Shards: 8}},
 		{Status: WriteFailed, ErrorCode: 2, ErrorText: "no"},
-		{Status: WriteApplied, Index: 8, Result: engine.Result{Irregular: []engine.Irregular{{Series: 1, How: 1}, {Series: 4, How: 3}}}},
+		{Status: WriteApplied, Index: 8, Result: shard.Result{Irregular: []shard.Irregular{{Series: 1, How: 1}, {Series: 4, How: 3}}}},
 	}
 	encoded = []byte("\x04" + "\x00\x02\x00\x05" + "\x01\x06\x07\x01\x03\x01\x00\x08" + "\x02\x02\x02no" + "\x03\x02\x05\x0f\x03\x08\x00\x00")
 	require.Equal(t, encoded, PutWriteResults(nil, results))

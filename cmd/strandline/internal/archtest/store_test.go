@@ -180,7 +180,7 @@ func replicaHashes(t *testing.T, dir string, o *engine.Options) (hashes []uint64
 	errDone := errors.New("the hashes have been read")
 	o.Replicate = func(r *engine.Replicas) (engine.Committer, error) {
 		for i := range r.Len() {
-			_, sum, err := r.Shard(i).Hash(t.Context())
+			_, sum, err := r.Replica(i).Hash(t.Context())
 			require.NoError(t, err)
 			hashes = append(hashes, sum)
 		}
