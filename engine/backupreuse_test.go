@@ -149,7 +149,7 @@ func TestBackupRejectsCorruptBlock(t *testing.T) {
 				offer, err = s.Offer(t.Context())
 				require.NoError(t, err)
 				require.NoError(t, s.Scrub(t.Context(), nil))
-				_, err = offer.CopyTo(t.Context(), "copy", nil, 0)
+				_, err = shard.Copier{FS: o.FS}.CopyLocal(t.Context(), offer, "copy")
 				require.NoError(t, offer.Release())
 			} else {
 				_, err = db.Backup(t.Context(), "b", &BackupOptions{Dir: "backups", Verify: foundBy == "verification"})

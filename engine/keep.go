@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -21,7 +22,9 @@ func (r *Replicas) KeepShard(ctx context.Context, i int, dir string) error {
 			return err
 		}
 		defer func() { err = errors.Join(err, o.Release()) }()
-		_, err = o.CopyTo(ctx, path.Join(dir, datadir.ShardPath(i)), nil, max(0, r.db.opts.MinFreeBytes))
+
+		copier := shard.Copier{FS: r.db.opts.FS, Reserve: max(0, r.db.opts.MinFreeBytes)}
+		_, err = copier.CopyLocal(ctx, o, path.Join(dir, datadir.ShardPath(i)))
 		return err
 	})
 }

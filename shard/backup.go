@@ -48,20 +48,6 @@ type Copier struct {
 	SkipTiered bool
 }
 
-// earlierByName returns a Copier.Earlier that trusts no file. former may be nil.
-func earlierByName(former func(name string) string) func(name, sha256 string) CopiedFile {
-	if former == nil {
-		return nil
-	}
-	return func(name, _ string) CopiedFile { return CopiedFile{Path: former(name)} }
-}
-
-// CopyTo is Copier.CopyLocal on the shard's file system. former, which may be nil, returns the path of
-// the file that Copier.Earlier would return.
-func (o *Offer) CopyTo(ctx context.Context, dir string, former func(name string) string, reserve int64) ([]CopiedFile, error) {
-	return Copier{FS: o.s.opts.FS, Reserve: reserve, Earlier: earlierByName(former)}.CopyLocal(ctx, o, dir)
-}
-
 // CopyLocal copies the offer of a local shard. It fails if a block is in quarantine, and quarantines one
 // that it finds to be corrupt. It records any missing checksums in the shard's manifest.
 func (c Copier) CopyLocal(ctx context.Context, o *Offer, dir string) ([]CopiedFile, error) {

@@ -41,12 +41,11 @@ type Downsampling struct {
 // is not empty, it first deduplicates all series up to the latest cutoff, as AppendDedupOp does. In
 // that case, the operation has no effect if a rule names the label.
 func AppendDownsampleOp(dst []byte, rules Cutoffs, label string) []byte {
-	dst = append(binary.AppendUvarint(append(dst, opDownsample, downsampleVersion), uint64(len(label))), label...)
+	dst = append(dst, opDownsample, downsampleVersionVerified)
+	dst = binary.AppendUvarint(dst, uint64(len(label)))
+	dst = append(dst, label...)
 	return appendCutoffs(dst, rules)
 }
-
-// SetVerified sets Downsampling.Verified and KeepLate in a downsampling operation.
-func SetVerified(op []byte) { op[1] = downsampleVersionVerified }
 
 // downsampling reads the operation that AppendDownsampleOp writes, after its letter. It does not set Latest.
 func (r *reader) downsampling() (d Downsampling, label string) {

@@ -130,8 +130,8 @@ func (w *downsampleWorld) downsample(rules Cutoffs, label string) []byte {
 		}
 	}
 	op := AppendDownsampleOp(nil, rules, label)
-	if verified {
-		SetVerified(op)
+	if !verified {
+		op[1] = downsampleVersion // as in the logs of earlier releases
 	}
 	return op
 }

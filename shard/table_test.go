@@ -116,7 +116,7 @@ func TestTableApart(t *testing.T) {
 	if err := to.Install(t.Context(), offer.Data, Mark{Applied: 50, Term: 1}, offer.fetch); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := offer.CopyTo(t.Context(), "copy", nil, 0); err != nil {
+	if _, err := (Copier{FS: fsys}).CopyLocal(t.Context(), offer, "copy"); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := (Copier{FS: fsys}).CopyRemote(t.Context(), 0, "away", offer.Data, offer.fetch); err != nil {

@@ -29,8 +29,7 @@ func (p *Policy) DownsamplingAt(now time.Time) shard.Cutoffs {
 	return p.downsampling(func(after time.Duration) time.Time { return now.Add(-after) })
 }
 
-// downsampleOps returns the downsamplings that are due, by shard. They wait until every node can verify the
-// estimates, because the earlier versions of the operation permanently bias irregular series.
+// downsampleOps returns the downsamplings that are due, by shard.
 func (m *Manager) downsampleOps(p *Policy, now time.Time) map[int][]byte {
 	ops := map[int][]byte{}
 	for i, s := range m.env.Shards.All() {
@@ -38,7 +37,6 @@ func (m *Manager) downsampleOps(p *Policy, now time.Time) map[int][]byte {
 			continue
 		}
 		if op := s.DueDownsampling(now, p.DownsamplingAt(now), m.env.Shards.DedupLabel()); op != nil {
-			shard.SetVerified(op)
 			ops[i] = op
 		}
 	}
