@@ -236,7 +236,8 @@ func TestDelayContinuesWhileANodeIsDown(t *testing.T) {
 	replicas := &replicaUses{Peers: h.db.committer.Peers(), uses: (&Replicas{db: h.db}).ObjectUses(func(int) bool { return true })}
 	h.db.committer = withPeers{h.db.committer, replicas}
 	for day := range replicator.TierHoldPasses + 1 {
-		if replicas.err = nil; day%10 == 9 || day == replicator.TierHoldPasses {
+		replicas.err = nil
+		if day%10 == 9 || day == replicator.TierHoldPasses {
 			replicas.err = errors.New("node n3 is down")
 		}
 		require.Empty(t, h.nextDay())

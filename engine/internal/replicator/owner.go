@@ -268,10 +268,13 @@ func (o *Owner) replaceStore(ctx context.Context, store string, reason func(*obj
 		}
 		*s = *o.emptyState()
 		s.Owner, _ = o.env.Member().Identity()
-		s.Store, s.Since = bucket.NewID(), bucket.Millis(o.env.Clock.Now())
+		s.Store = bucket.NewID()
+		s.Since = bucket.Millis(o.env.Clock.Now())
 		s.MixedAt = neverMixed
 		if store != "" {
-			s.Previous, s.Reason, s.Emptied = store, why, why == ReasonMissing
+			s.Previous = store
+			s.Reason = why
+			s.Emptied = why == ReasonMissing
 		}
 		return nil
 	})
