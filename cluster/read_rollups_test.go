@@ -20,14 +20,14 @@ func rolledUp(trace *query.Trace) int64 {
 	return n
 }
 
-// rawReader returns series that have no method other than those of model.Series.
+// rawReader returns series that always decode all of their samples.
 func rawReader(r model.Reader) model.Reader {
 	return model.Wrap(r, model.Middleware{Select: func(ctx context.Context, reqs []*model.SelectRequest, next model.SelectFunc) ([]*model.Stream, error) {
 		streams, err := next(ctx, reqs)
 		for _, s := range streams {
 			s.Map(func(list []model.Series) (raw []model.Series, _ error) {
 				for _, x := range list {
-					raw = append(raw, struct{ model.Series }{x})
+					raw = append(raw, model.NewSeries(x.Labels(), x.Read))
 				}
 				return raw, nil
 			})

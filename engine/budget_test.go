@@ -61,7 +61,7 @@ func TestReadsAreCharged(t *testing.T) {
 				if windows == nil {
 					err = s.Read(&c)
 				} else {
-					err = s.(model.WindowedSeries).ReadWindows(&c, windows)
+					err = s.ReadWindows(&c, windows)
 				}
 				if err != nil {
 					return 0, err

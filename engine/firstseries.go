@@ -45,7 +45,7 @@ func (p *part) selectFirst(ctx context.Context, parts [][]*shard.Selection, k, l
 		return nil, nil
 	}
 
-	lists := make([][]model.KeyedSeries, len(parts))
+	lists := make([][]model.Series, len(parts))
 	err = p.each(ctx, false, func(ctx context.Context, i int) (err error) {
 		lists[i], err = parts[i][k].UpTo(ctx, keys[boundSample])
 		return err

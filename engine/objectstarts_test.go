@@ -44,7 +44,7 @@ func checkTieredDeltas(t *testing.T, deltas int) {
 		for starts, want := range wanted {
 			c := model.Columns{Context: t.Context()}
 			w.Starts = starts
-			s.must(sel.Series[0].(model.WindowedSeries).ReadWindows(&c, &w))
+			s.must(sel.Series[0].ReadWindows(&c, &w))
 			if len(c.ST) != want {
 				t.Errorf("a read with Starts %d returned %d start timestamps, want %d", starts, len(c.ST), want)
 			}

@@ -55,7 +55,7 @@ func (p *part) orderKey(req *model.SelectRequest) string {
 }
 
 // order returns the indexes of all, the series of request k, sorted by their labels.
-func (p *part) order(parts [][]*shard.Selection, k int, req *model.SelectRequest, all []model.KeyedSeries) []int32 {
+func (p *part) order(parts [][]*shard.Selection, k int, req *model.SelectRequest, all []model.Series) []int32 {
 	if len(all) <= fewOrdered {
 		return model.Order(all)
 	}
@@ -77,7 +77,7 @@ func (p *part) order(parts [][]*shard.Selection, k int, req *model.SelectRequest
 	if req.Repeated {
 		x.sorted = make([]uint64, len(all))
 		for i, at := range x.at {
-			x.sorted[i] = model.FingerprintOf(all[at])
+			x.sorted[i] = all[at].Fingerprint()
 		}
 	}
 	x.bytes = orderBytes + len(x.key) + 4*len(x.at) + 8*len(x.sorted)
@@ -90,7 +90,7 @@ const insertedShare = 16
 
 // updateOrder is model.Order for series of which most have a fingerprint in sorted. It compares only the keys that
 // it needs to insert the others.
-func updateOrder(sorted []uint64, all []model.KeyedSeries) []int32 {
+func updateOrder(sorted []uint64, all []model.Series) []int32 {
 	if len(sorted) == 0 {
 		return model.Order(all)
 	}
@@ -111,12 +111,12 @@ func updateOrder(sorted []uint64, all []model.KeyedSeries) []int32 {
 }
 
 // partition returns the indexes of the series whose fingerprints are in sorted, in that order, and those of the others.
-func partition(sorted []uint64, all []model.KeyedSeries) (remaining, added []int32) {
+func partition(sorted []uint64, all []model.Series) (remaining, added []int32) {
 	fingerprints := make([]uint64, len(all))
 	slots := make([]int32, 2<<bits.Len(uint(len(all)))) // a hash table of indexes, plus 1
 	mask := uint64(len(slots) - 1)
 	for i, s := range all {
-		fingerprints[i] = model.FingerprintOf(s)
+		fingerprints[i] = s.Fingerprint()
 		at := fingerprints[i]
 		for slots[at&mask] != 0 {
 			at++

@@ -69,8 +69,8 @@ func TestRepeatedSelections(t *testing.T) {
 		defer model.CloseStreams(streams)
 		require.NoError(t, streams[0].Each(t.Context(), &req, func(list []model.Series) {
 			for _, s := range list {
-				key := s.(model.KeyedSeries).Key()
-				require.Equal(t, model.Fingerprint(key), model.FingerprintOf(s))
+				key := s.Key()
+				require.Equal(t, model.Fingerprint(key), s.Fingerprint())
 				var c model.Columns
 				require.NoError(t, s.Read(&c))
 				all = append(all, fmt.Sprint(s.Labels(), c.T))
@@ -107,10 +107,12 @@ func (s countedKey) Key() []byte {
 	return s.key
 }
 
+func (s countedKey) KeyCursor() model.KeyCursor { return model.NewKeyCursor(s.Key()) }
+
 func (s countedKey) Fingerprint() uint64 { return model.Fingerprint(s.key) }
 
 func TestUpdateOrderReadsFewKeys(t *testing.T) {
-	var all []model.KeyedSeries
+	var all []model.Series
 	var sorted []uint64
 	calls := 0
 	for i := range 2000 {
@@ -147,8 +149,8 @@ func TestSelectionsKeepKeysPacked(t *testing.T) {
 		require.Len(t, sel.Series, series)
 		for _, s := range sel.Series {
 			c.Reset()
-			cursor := model.KeyCursorOf(s)
-			err := s.(model.WindowedSeries).ReadWindows(&c, windows)
+			cursor := s.KeyCursor()
+			err := s.ReadWindows(&c, windows)
 			if err != nil || len(c.T) != 1 || cursor.Next() == "" {
 				t.Fatalf("%s has %d samples: %v", s.Labels(), len(c.T), err)
 			}

@@ -76,14 +76,14 @@ func (p *part) fixNonEmpty(ctx context.Context, reqs []*model.SelectRequest) (*p
 
 // ordered joins the filled selections of all shards for the request with a number.
 func (p *part) ordered(parts [][]*shard.Selection, k int, req *model.SelectRequest) *model.Selection {
-	all := make([]model.KeyedSeries, 0, series(parts, k))
+	all := make([]model.Series, 0, series(parts, k))
 	for _, x := range parts {
 		all = append(all, x[k].Series...)
 	}
 	return &model.Selection{Series: inOrder(all, p.order(parts, k, req, all)), Release: p.releaser(parts, k)}
 }
 
-func inOrder(all []model.KeyedSeries, order []int32) []model.Series {
+func inOrder(all []model.Series, order []int32) []model.Series {
 	out := make([]model.Series, len(all))
 	for i, at := range order {
 		out[i] = all[at]

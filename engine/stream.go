@@ -215,7 +215,7 @@ func (p *part) divide(ctx context.Context, parts [][]*shard.Selection, k, every 
 	}
 	return &model.Stream{Pieces: len(bounds) + 1, Labelled: slices.Contains(labelled, true), Release: p.releaser(parts, k),
 		Piece: func(ctx context.Context, piece int) ([]model.Series, error) {
-			lists, err := fanOut(ctx, p, func(ctx context.Context, i int) ([]model.KeyedSeries, error) { return parts[i][k].Piece(ctx, piece) })
+			lists, err := fanOut(ctx, p, func(ctx context.Context, i int) ([]model.Series, error) { return parts[i][k].Piece(ctx, piece) })
 			if err != nil {
 				return nil, err
 			}
@@ -227,7 +227,7 @@ func (p *part) divide(ctx context.Context, parts [][]*shard.Selection, k, every 
 // truncate reduces a divided stream to one piece that has its first limit series. Series that differ
 // only in the label without count as one.
 func truncate(ctx context.Context, s *model.Stream, limit int, without string) error {
-	var all []model.KeyedSeries
+	var all []model.Series
 	for i, distinct := 0, 0; i < s.Pieces && distinct < limit; i++ {
 		list, err := s.Piece(model.KeepPieces(ctx), i)
 		if err != nil {
@@ -235,9 +235,8 @@ func truncate(ctx context.Context, s *model.Stream, limit int, without string) e
 		}
 		seen := map[string]bool{}
 		for _, x := range list {
-			k := x.(model.KeyedSeries)
-			if all = append(all, k); s.Labelled {
-				seen[string(model.AppendKeyWithout(nil, k.Key(), without))] = true
+			if all = append(all, x); s.Labelled {
+				seen[string(model.AppendKeyWithout(nil, x.Key(), without))] = true
 			}
 		}
 		if distinct += len(seen); !s.Labelled {

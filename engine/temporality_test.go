@@ -113,7 +113,7 @@ func windowStarts(t *testing.T, db *DB) (starts []int64) {
 	w := &model.Windows{First: start.UnixMilli() + 1000, Width: 1000, Count: 1, Need: model.NeedAll, Starts: model.AllStarts}
 	for _, s := range sel.Series {
 		c := model.Columns{Histograms: &model.HistogramColumns{}}
-		require.NoError(t, s.(model.WindowedSeries).ReadWindows(&c, w))
+		require.NoError(t, s.ReadWindows(&c, w))
 		starts = append(starts, c.ST...)
 		starts = append(starts, c.Histograms.ST...)
 		for _, h := range c.Hist {

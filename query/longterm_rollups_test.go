@@ -97,13 +97,13 @@ func TestRollupsAreUsed(t *testing.T) {
 
 // rollupCounter counts the samples that reads of a series take from rollups.
 type rollupCounter struct {
-	model.WindowedSeries
+	model.Series
 	rolledUp *atomic.Int64
 }
 
 func (s rollupCounter) ReadWindows(dst *model.Columns, w *model.Windows) error {
 	defer func() { s.rolledUp.Add(dst.RolledUp) }()
-	return s.WindowedSeries.ReadWindows(dst, w)
+	return s.Series.ReadWindows(dst, w)
 }
 
 // checkBackfill subscribes to a live query with 40 days of backfill, which has no trace.
@@ -115,7 +115,7 @@ func (h *history) checkBackfill(t *testing.T, ref reference, expr string) {
 		for _, s := range streams {
 			s.Map(func(list []model.Series) (counted []model.Series, _ error) {
 				for _, x := range list {
-					counted = append(counted, rollupCounter{x.(model.WindowedSeries), &rolledUp})
+					counted = append(counted, rollupCounter{x, &rolledUp})
 				}
 				return counted, nil
 			})

@@ -101,12 +101,7 @@ func choiceAffected(minT, maxT int64) (int64, int64) {
 
 // anyPaired reports whether one of the series has the label of the senders.
 func (p *PairReader) anyPaired(list []model.Series) bool {
-	return slices.ContainsFunc(list, func(s model.Series) bool {
-		if k, ok := s.(model.KeyedSeries); ok { // it need not decode its labels
-			return model.KeyHas(k.Key(), p.label)
-		}
-		return s.Labels().Has(p.label)
-	})
+	return slices.ContainsFunc(list, func(s model.Series) bool { return model.KeyHas(s.Key(), p.label) })
 }
 
 // SelectStreams implements model.Reader.
@@ -267,13 +262,8 @@ func (p *PairReader) group(list []model.Series) []*pairSeries {
 
 // withoutReplica returns s without the replica label. If s lacks that label, they share the labels and the key.
 func (p *PairReader) withoutReplica(s model.Series) *pairSeries {
-	x := &pairSeries{p: p, first: [1]model.Series{s}}
+	x := &pairSeries{p: p, key: s.Key(), first: [1]model.Series{s}}
 	x.of = x.first[:]
-	if k, ok := s.(model.KeyedSeries); ok {
-		x.key = k.Key()
-	} else {
-		x.key = model.AppendKey(nil, s.Labels())
-	}
 	if model.KeyHas(x.key, p.label) {
 		x.key = model.AppendKeyWithout(make([]byte, 0, len(x.key)), x.key, p.label)
 		x.labels = model.KeyLabels(x.key)
@@ -296,8 +286,14 @@ type pairSeries struct {
 // Labels implements model.Series.
 func (s *pairSeries) Labels() labels.Labels { return s.labels }
 
-// Key implements model.KeyedSeries.
+// Key implements model.Series.
 func (s *pairSeries) Key() []byte { return s.key }
+
+// KeyCursor implements model.Series.
+func (s *pairSeries) KeyCursor() model.KeyCursor { return model.NewKeyCursor(s.key) }
+
+// Fingerprint implements model.Series.
+func (s *pairSeries) Fingerprint() uint64 { return model.Fingerprint(s.key) }
 
 // Read implements model.Series.
 func (s *pairSeries) Read(dst *model.Columns) error {
@@ -330,12 +326,12 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 	return nil
 }
 
-// ReadWindows implements model.WindowedSeries.
+// ReadWindows implements model.Series.
 func (s *pairSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
 	// The senders were selected for a wider range, which only the windows limit.
 	within := w.First-w.Width >= max(s.minT, math.MinInt64+1)-1 && w.First+int64(w.Count-1)*w.Step <= s.maxT
-	if x, ok := s.of[0].(model.WindowedSeries); ok && within && len(s.of) == 1 {
-		return x.ReadWindows(dst, w)
+	if within && len(s.of) == 1 {
+		return s.of[0].ReadWindows(dst, w)
 	}
 	if x, ok := s.of[0].(model.MergeableSeries); ok && within {
 		if merged, err := x.ReadMerged(dst, w, s.of); merged.OK || err != nil {

@@ -70,7 +70,7 @@ func (sel *Selection) Divide(ctx context.Context, bounds [][]byte, without strin
 
 // Piece returns the series of a piece, in no order. It releases the memory of the previous piece, unless
 // ctx is from model.KeepPieces.
-func (sel *Selection) Piece(ctx context.Context, i int) ([]model.KeyedSeries, error) {
+func (sel *Selection) Piece(ctx context.Context, i int) ([]model.Series, error) {
 	if !model.KeepsPieces(ctx) {
 		sel.memory.ReleaseTo(sel.memory.Bytes() - sel.pieceBytes)
 	}

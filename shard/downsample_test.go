@@ -298,7 +298,7 @@ func (w *downsampleWorld) check(r *pairReplica, whole bool) {
 	defer func() { w.must(sel.Close()) }()
 	for key := range w.model {
 		got, want := model.Columns{Fill: model.Fill(w.rng.IntN(3))}, w.expected(key, req.MinT, req.MaxT)
-		if i := slices.IndexFunc(sel.Series, func(s model.KeyedSeries) bool { return string(s.Key()) == key }); i >= 0 {
+		if i := slices.IndexFunc(sel.Series, func(s model.Series) bool { return string(s.Key()) == key }); i >= 0 {
 			w.must(sel.Series[i].Read(&got))
 		}
 		ranges := want.Estimates
@@ -470,7 +470,7 @@ func TestEstimatesAreCharged(t *testing.T) {
 			t.Errorf("Read with %d bytes returned %v", bytes, err)
 		}
 		all := &model.Windows{First: w.now, Width: w.now - start, Count: 1, Need: model.NeedAll}
-		if err := sel.Series[0].(model.WindowedSeries).ReadWindows(&model.Columns{Fill: model.FillPoint}, all); !errors.Is(err, want) {
+		if err := sel.Series[0].ReadWindows(&model.Columns{Fill: model.FillPoint}, all); !errors.Is(err, want) {
 			t.Errorf("ReadWindows with %d bytes returned %v", bytes, err)
 		}
 		w.must(sel.Close())

@@ -10,7 +10,7 @@ import (
 // UpTo returns the series whose labels do not sort after those of a key, in no order. It compares the other matches with
 // that key, but does not copy them. It must be called after Find. The selection can still be filled or divided afterwards,
 // which invalidates the result.
-func (sel *Selection) UpTo(ctx context.Context, last []byte) ([]model.KeyedSeries, error) {
+func (sel *Selection) UpTo(ctx context.Context, last []byte) ([]model.Series, error) {
 	var first found
 	var keys []tableEntry
 	for ids := range slices.Chunk(sel.found.head, takeBatch) {

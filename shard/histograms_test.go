@@ -162,7 +162,7 @@ func (w *histogramWorld) compareWindows(r *pairReplica, win model.Windows, field
 	for _, s := range sel.Series {
 		got, want := model.Columns{Histograms: &model.HistogramColumns{Fields: fields}}, model.Columns{Histograms: &model.HistogramColumns{Fields: fields}}
 		w.must(s.Read(&want))
-		w.must(s.(model.WindowedSeries).ReadWindows(&got, &win))
+		w.must(s.ReadWindows(&got, &win))
 		if len(got.Hist) > 0 {
 			n.merged++
 		} else if len(got.Histograms.T) > 0 {
@@ -367,7 +367,7 @@ func TestTieredHistograms(t *testing.T) {
 		sel, err := r.Select(t.Context(), &model.SelectRequest{MaxT: w.now})
 		w.must(err)
 		before, c := tier.store.Requests(), model.Columns{Histograms: &model.HistogramColumns{}}
-		w.must(errors.Join(sel.Series[0].(model.WindowedSeries).ReadWindows(&c, &win), sel.Close()))
+		w.must(errors.Join(sel.Series[0].ReadWindows(&c, &win), sel.Close()))
 		return int(tier.store.Requests() - before), c
 	}
 	win := model.Windows{First: hourMillis, Step: hourMillis, Width: hourMillis, Count: 12, Need: model.NeedCounter}

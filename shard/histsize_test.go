@@ -166,7 +166,7 @@ func BenchmarkReadHistograms(b *testing.B) {
 			b.Run(source+"/"+name, func(b *testing.B) {
 				c := model.Columns{Histograms: &model.HistogramColumns{Fields: fields}}
 				for b.ReportAllocs(); b.Loop(); c.Reset() {
-					if err := sel.Series[0].(model.WindowedSeries).ReadWindows(&c, &win); err != nil {
+					if err := sel.Series[0].ReadWindows(&c, &win); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -458,7 +458,7 @@ func (s labelSearch) check(ctx context.Context, ids []uint32) error {
 }
 
 // addLabels adds series to a result, which stays charged after the selection is closed.
-func addLabels(ctx context.Context, c labelCollector, series []model.KeyedSeries) error {
+func addLabels(ctx context.Context, c labelCollector, series []model.Series) error {
 	size := 0
 	for _, x := range series {
 		size += c.addSeries(x.Key())

@@ -134,7 +134,7 @@ func (w *orderedWalk) visit(set keyrange.Set, first, last []byte) error {
 	if err != nil {
 		return err
 	}
-	series = slices.DeleteFunc(series, func(x model.KeyedSeries) bool {
+	series = slices.DeleteFunc(series, func(x model.Series) bool {
 		return model.CompareKeys(x.Key(), first) < 0 || model.CompareKeys(x.Key(), last) > 0
 	})
 	model.SortSeries(series)
@@ -150,7 +150,7 @@ func (w *orderedWalk) visit(set keyrange.Set, first, last []byte) error {
 }
 
 // load returns the series of a set that is sorted by table.
-func (w *orderedWalk) load(set keyrange.Set) ([]model.KeyedSeries, error) {
+func (w *orderedWalk) load(set keyrange.Set) ([]model.Series, error) {
 	var inHead []*selected
 	var inBlocks found
 	for _, span := range set {

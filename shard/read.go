@@ -26,13 +26,13 @@ func (x *selected) Labels() labels.Labels {
 	return ls
 }
 
-// Key implements model.KeyedSeries.
+// Key implements model.Series.
 func (x *selected) Key() []byte { return model.KeyBytes(x.unpackedKey()) }
 
-// Fingerprint implements model.FingerprintedSeries.
+// Fingerprint implements model.Series.
 func (x *selected) Fingerprint() uint64 { return x.hash }
 
-// KeyCursor implements model.CursorSeries.
+// KeyCursor implements model.Series.
 func (x *selected) KeyCursor() model.KeyCursor {
 	if !x.isPacked() {
 		prefetch.String(x.key) // Each label has the position of the next, so their cache misses would not overlap.

@@ -32,7 +32,7 @@ func (w *pairWorld) compareReads(r *pairReplica, win model.Windows) (results []m
 	for _, s := range sel.Series {
 		var got, want model.Columns
 		w.must(s.Read(&want))
-		w.must(s.(model.WindowedSeries).ReadWindows(&got, &win))
+		w.must(s.ReadWindows(&got, &win))
 		if a, b := evaluate(&got, &win), evaluate(&want, &win); !slices.Equal(a, b) {
 			w.t.Fatalf("%s, %+v:\nReadWindows: %v\nRead:        %v", s.Labels(), win, a, b)
 		}

@@ -16,7 +16,7 @@ import (
 // that all series are read in the same way and in order. A wrong prediction costs only requests.
 type planner struct {
 	sel    *Selection
-	series []model.KeyedSeries
+	series []model.Series
 	mu     struct {
 		sync.Mutex
 		plans map[readKind]*block.Plan
@@ -33,7 +33,7 @@ type readKind struct {
 }
 
 // planReads gives the series a planner if any of the blocks is tiered.
-func (sel *Selection) planReads(series []model.KeyedSeries, blocks []foundIn) {
+func (sel *Selection) planReads(series []model.Series, blocks []foundIn) {
 	if !slices.ContainsFunc(blocks, func(in foundIn) bool { return in.b.r.Tiered() }) {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
-// ReadWindows implements model.WindowedSeries.
+// ReadWindows implements model.Series.
 func (x *selected) ReadWindows(dst *model.Columns, w *model.Windows) error {
 	if len(x.blocks) == 0 && reduce.Supports(w) {
 		if p := x.plainHead(); p != nil {

@@ -71,7 +71,7 @@ func TestRollupsOfRelease(t *testing.T) {
 			}
 			var got, want model.Columns
 			require.NoError(t, series.Read(&want))
-			require.NoError(t, series.(model.WindowedSeries).ReadWindows(&got, &win))
+			require.NoError(t, series.ReadWindows(&got, &win))
 			require.Equal(t, evaluate(&want, &win), evaluate(&got, &win))
 			require.EqualValues(t, 2880, got.RolledUp, "%s", series.Labels())
 		}
@@ -135,7 +135,7 @@ func TestRollupsAreConverted(t *testing.T) {
 				var c model.Columns
 				sel, err := r.Select(t.Context(), &model.SelectRequest{MinT: 0, MaxT: 2 * dayMillis})
 				w.must(err)
-				w.must(errors.Join(sel.Series[0].(model.WindowedSeries).ReadWindows(&c, &win), sel.Close()))
+				w.must(errors.Join(sel.Series[0].ReadWindows(&c, &win), sel.Close()))
 				require.EqualValues(t, 2880, c.RolledUp, r.name)
 			})
 			w.compareWindows(r, hourly())

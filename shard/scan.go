@@ -22,7 +22,7 @@ func (sel *Selection) Scan(ctx context.Context, fn func(model.Series) error) err
 // eachSeries implements Scan. It holds the matches of only one block or one piece at a time, unless it must count the
 // series. Unlike eachInOrder, it supports matchers and omissions, and keeps HA pairs in the same piece.
 func (sel *Selection) eachSeries(ctx context.Context, fn func(*selected) error) error {
-	each := func(series []model.KeyedSeries, err error) error {
+	each := func(series []model.Series, err error) error {
 		for i := 0; i < len(series) && err == nil; i++ {
 			if err = context.Cause(ctx); err == nil {
 				err = fn(series[i].(*selected))

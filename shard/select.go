@@ -36,7 +36,7 @@ type querier struct {
 }
 
 // selected is one series of a selection: where its samples lie, oldest in the log
-// first. It implements model.KeyedSeries.
+// first. It implements model.Series.
 type selected struct {
 	key      string                        // empty if the series has a packed key
 	unpacked atomic.Pointer[byte]          // the start of that key, once it has been requested
@@ -66,10 +66,10 @@ type blockPart struct {
 // Selection is a shard's answer to a Select; it pins the blocks it reads from. It is made in
 // two steps, of which the first, that fixes what it shows, is quick.
 type Selection struct {
-	Series         []model.KeyedSeries // in no order, until Sort
-	hash           uint64              // see HashKeys
-	minT, maxT     int64               // already clipped to the retention cut
-	dedups         []Dedup             // that may touch the range; nil: none
+	Series         []model.Series // in no order, until Sort
+	hash           uint64         // see HashKeys
+	minT, maxT     int64          // already clipped to the retention cut
+	dedups         []Dedup        // that may touch the range; nil: none
 	keeps          keeps
 	deletes        deletes    // that touch it
 	retention      *Retention // nil if no rule touches the range; see keepsOf
@@ -303,7 +303,7 @@ func (sel *Selection) readIndex(ctx context.Context, b *liveBlock, read func() e
 }
 
 // fill makes series of what was taken of the head and found in blocks.
-func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foundIn) ([]model.KeyedSeries, error) {
+func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foundIn) ([]model.Series, error) {
 	if len(taken)+len(blocks) == 0 {
 		return nil, nil
 	}
@@ -323,7 +323,7 @@ func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foun
 		}
 	}
 	sel.groupPairs(f.all)
-	series := make([]model.KeyedSeries, 0, len(f.all))
+	series := make([]model.Series, 0, len(f.all))
 	for i, x := range f.all {
 		const ahead = 16
 		prefetch.Value(&f.all[min(i+ahead, len(f.all)-1)].hash)

@@ -37,7 +37,7 @@ func (g *gaps) Subscribe(ctx context.Context, req *model.FeedRequest) (model.Fee
 	return &gappyFeed{Feed: f, g: g, metric: req.Matchers[0].Value}, err
 }
 
-// SelectAll implements model.Reader.
+// SelectStreams implements model.Reader.
 func (g *gaps) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
 	if g.blind.Load() {
 		return nil, model.ErrUnavailable

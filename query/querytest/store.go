@@ -131,7 +131,8 @@ func (s *Store) match(ctx context.Context, req *model.SelectRequest) ([]model.Se
 	var out []model.Series
 	for _, m := range s.mu.series {
 		if matches(m.lbls, req.Matchers) && m.has(req) {
-			out = append(out, &selected{s: s, m: m, req: *req})
+			samples := &selected{s: s, m: m, req: *req}
+			out = append(out, model.NewSeries(m.lbls, samples.read))
 		}
 	}
 	if err := req.Allows(len(out)); err != nil {
@@ -272,11 +273,8 @@ type selected struct {
 	req model.SelectRequest
 }
 
-// Labels implements model.Series.
-func (s *selected) Labels() labels.Labels { return s.m.lbls }
-
-// Read implements model.Series.
-func (s *selected) Read(dst *model.Columns) error {
+// read implements model.Series.Read.
+func (s *selected) read(dst *model.Columns) error {
 	s.s.mu.Lock()
 	defer s.s.mu.Unlock()
 	for t := range s.m.floats {

@@ -159,7 +159,7 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-// stuck is a storage whose SelectAll ends only with its context.
+// stuck is a storage whose SelectStreams ends only with its context.
 type stuck struct {
 	*querytest.Store
 	entered chan struct{}

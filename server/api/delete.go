@@ -167,10 +167,10 @@ func CountDeletion(ctx context.Context, r model.Reader, d *Deletion) (*Deleted, 
 			if listed(d.Selectors[:i], s.Labels()) {
 				return nil
 			}
-			if windowed, ok := s.(model.WindowedSeries); ok && !extreme {
-				err = readCounts(windowed, &cols)
-			} else {
+			if extreme {
 				err = readSeries(s, &cols, &memory)
+			} else {
+				err = readCounts(s, &cols)
 			}
 			if n := cols.Floats(0) + int64(len(cols.Hist)); n > 0 {
 				out.Series++
@@ -190,7 +190,7 @@ const maxCountedTime = 1 << 59
 
 // readCounts reads enough of a series to count its stored samples, including stale markers. Years of one series may not
 // fit in memory, so it uses chunk statistics. Storage still decodes native histograms and downsampled series.
-func readCounts(s model.WindowedSeries, cols *model.Columns) error {
+func readCounts(s model.Series, cols *model.Columns) error {
 	cols.Reset()
 	// Only NeedLast counts stale markers. It ignores the start of a window, so the selection limits the range.
 	return s.ReadWindows(cols, &model.Windows{First: maxCountedTime, Width: 2 * maxCountedTime, Count: 1, Need: model.NeedLast, Counted: true})

@@ -78,15 +78,15 @@ func (s failing) SelectStreams(ctx context.Context, reqs []*model.SelectRequest,
 	sels, err := model.SelectAll(ctx, s.Reader, reqs)
 	for _, sel := range sels {
 		for i := range sel.Series[min(1, len(sel.Series)):] {
-			sel.Series[i+1] = broken{sel.Series[i+1]}
+			sel.Series[i+1] = broken(sel.Series[i+1])
 		}
 	}
 	return model.Streams(sels, err)
 }
 
-type broken struct{ model.Series }
-
-func (broken) Read(*model.Columns) error { return errors.New("broken") }
+func broken(s model.Series) model.Series {
+	return model.NewSeries(s.Labels(), func(*model.Columns) error { return errors.New("broken") })
+}
 
 // readBroken starts a streamed remote read of two series, of which the second cannot be read.
 func readBroken(t *testing.T, samples int) *fasthttp.Response {

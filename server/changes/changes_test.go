@@ -345,11 +345,11 @@ func TestSearchForLargeMetricKeepsTheHighestScores(t *testing.T) {
 }
 
 // downsampled marks all samples as estimates.
-type downsampled struct{ model.Series }
-
-func (s downsampled) Read(dst *model.Columns) error {
-	dst.Estimates = append(dst.Estimates, model.Estimate{MaxT: math.MaxInt64})
-	return s.Series.Read(dst)
+func downsampled(s model.Series) model.Series {
+	return model.NewSeries(s.Labels(), func(dst *model.Columns) error {
+		dst.Estimates = append(dst.Estimates, model.Estimate{MaxT: math.MaxInt64})
+		return s.Read(dst)
+	})
 }
 
 type downsampledDataset struct{ *dataset }
@@ -357,7 +357,7 @@ type downsampledDataset struct{ *dataset }
 func (d downsampledDataset) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	all, err := model.SelectAll(ctx, d.dataset, reqs)
 	for i, s := range all[0].Series {
-		all[0].Series[i] = downsampled{s}
+		all[0].Series[i] = downsampled(s)
 	}
 	return model.Streams(all, err)
 }

@@ -149,12 +149,12 @@ func (d *dataset) LabelValues(_ context.Context, name string, req *model.SelectR
 	return slices.Compact(values), nil
 }
 
-// SelectAll implements model.Reader for one request.
+// SelectStreams implements model.Reader for one request.
 func (d *dataset) SelectStreams(_ context.Context, reqs []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	var list []model.Series
 	for _, s := range d.series {
 		if labels.Selector(reqs[0].Matchers).Matches(s.labels) {
-			list = append(list, selectedSeries{s, reqs[0]})
+			list = append(list, model.NewSeries(s.labels, selectedSeries{s, reqs[0]}.read))
 		}
 	}
 	slices.SortFunc(list, func(a, b model.Series) int { return labels.Compare(a.Labels(), b.Labels()) })
@@ -166,10 +166,8 @@ type selectedSeries struct {
 	req *model.SelectRequest
 }
 
-func (s selectedSeries) Labels() labels.Labels { return s.labels }
-
-// Read implements model.Series. Like a scraper, it adds a stale marker where the series becomes absent.
-func (s selectedSeries) Read(dst *model.Columns) error {
+// read implements model.Series.Read. Like a scraper, it adds a stale marker where the series becomes absent.
+func (s selectedSeries) read(dst *model.Columns) error {
 	for i, v := range s.values[:] {
 		if math.IsNaN(v) {
 			if i == 0 || math.IsNaN(s.values[i-1]) {

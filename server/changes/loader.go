@@ -93,7 +93,7 @@ func newColumns(ctx context.Context) model.Columns {
 }
 
 func (l *loader) load(series model.Series, dst *loadedSeries) error {
-	dst.identity = l.identifier.identify(keyOf(series))
+	dst.identity = l.identifier.identify(series.Key())
 	dst.signals = nil
 	dst.isEstimated = false
 	if dst.isBucket { // The _count and the _sum represent the histogram.
@@ -127,12 +127,4 @@ func (l *loader) read(series model.Series) error {
 		size += c.Hist[i].Size()
 	}
 	return l.memory.GrowTo(size)
-}
-
-// keyOf avoids decoding the labels, which takes as long as decoding the samples.
-func keyOf(series model.Series) []byte {
-	if keyed, ok := series.(model.KeyedSeries); ok {
-		return keyed.Key()
-	}
-	return model.AppendKey(nil, series.Labels())
 }

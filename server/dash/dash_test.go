@@ -338,7 +338,7 @@ func TestCache(t *testing.T) {
 	}
 }
 
-// stuck is a storage whose SelectAll ends only with its context.
+// stuck is a storage whose SelectStreams ends only with its context.
 type stuck struct{ *querytest.Store }
 
 func (stuck) SelectStreams(ctx context.Context, _ []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {

@@ -24,26 +24,6 @@ func NewNumberedKeyCursor(numbers []byte, dictionary *[]string) KeyCursor {
 	return KeyCursor{rest: numbers, dictionary: dictionary}
 }
 
-// CursorSeries is a KeyedSeries whose labels are cheaper to read with a cursor than with Key.
-type CursorSeries interface {
-	KeyedSeries
-	// KeyCursor returns a cursor at the first label. It may be called concurrently.
-	KeyCursor() KeyCursor
-}
-
-// KeyCursorOf returns a cursor for the labels of a series, without building its key if possible.
-func KeyCursorOf(s Series) KeyCursor {
-	switch x := s.(type) {
-	case CursorSeries:
-		return x.KeyCursor()
-	case KeyedSeries:
-		if key := x.Key(); key != nil {
-			return NewKeyCursor(key)
-		}
-	}
-	return NewKeyCursor(AppendKey(nil, s.Labels()))
-}
-
 // Next returns the next label as it is encoded in a key, or "" after the last one.
 func (c *KeyCursor) Next() string {
 	rest := c.rest

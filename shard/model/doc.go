@@ -17,6 +17,14 @@
 // express holds its source in a named field, so that it stops compiling when the interface gains a method.
 // TestNoTypeEmbedsReader enforces this in the whole module.
 //
+// # Series
+//
+// Every [Series] also has all methods. [NewSeries] derives them from labels and a function that reads the samples. The rule
+// against embedding applies here too.
+//
+// Only [Prefetcher] and [MergeableSeries] require a type assertion. They operate on several series of local shards at a
+// time, which a wrapper cannot forward, and they change only the speed of a query.
+//
 // # Dependencies and concurrency
 //
 // The package imports no other package of the project, performs no I/O and starts no goroutines. A

@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"go/types"
 	"io/fs"
-	"maps"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -18,6 +17,7 @@ import (
 
 // TestNoTypeEmbedsReader checks all code of the module except tests. A type that embeds a Reader and overrides some of
 // its methods returns the series that it should hide through the other methods, including any that Reader gains later.
+// The same applies to a Series.
 func TestNoTypeEmbedsReader(t *testing.T) {
 	packages := map[string][]*ast.File{}
 	err := filepath.WalkDir("../..", func(path string, entry fs.DirEntry, err error) error {
@@ -42,7 +42,7 @@ func TestNoTypeEmbedsReader(t *testing.T) {
 
 	for dir, files := range packages {
 		for _, problem := range unsafeEmbeddings(files) {
-			t.Errorf("%s: %s; use model.Wrap or a named field", dir, problem)
+			t.Errorf("%s: %s; use model.Wrap, model.NewSeries or a named field", dir, problem)
 		}
 	}
 }
@@ -55,6 +55,8 @@ func TestUnsafeEmbeddings(t *testing.T) {
 		`type a struct{ source }; func (a) LabelNames(req *model.SelectRequest)`: 1,
 		`type a struct{ r model.Reader }; func (a) Scan(*model.SelectRequest)`:   0,
 		`type a struct{ *engine.DB }; func (a) Scan(dst any)`:                    0,
+		`type a struct{ model.Series }; func (a) Read(*model.Columns)`:           1,
+		`type a struct{ model.Series }; func (a) Iterator()`:                     0,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; "+source, 0)
 		require.NoError(t, err)
@@ -62,11 +64,11 @@ func TestUnsafeEmbeddings(t *testing.T) {
 	}
 }
 
-// unsafeEmbeddings describes the structs of a package that embed Reader, or that embed any type and also declare a
-// method of Reader.
+// unsafeEmbeddings describes the structs of a package that embed Reader, that embed any type and also declare a
+// method of Reader, or that embed Series and override one of its methods.
 func unsafeEmbeddings(files []*ast.File) (problems []string) {
 	embeds := map[string][]string{} // by the name of the struct
-	methods := map[string]string{}  // a method of Reader, by the name of its receiver
+	var methods []*ast.FuncDecl
 	for _, file := range files {
 		for node := range ast.Preorder(file) {
 			switch node := node.(type) {
@@ -79,16 +81,20 @@ func unsafeEmbeddings(files []*ast.File) (problems []string) {
 					embeds[node.Name.Name] = embeddedTypes(fields, file)
 				}
 			case *ast.FuncDecl:
-				if isReaderMethod(node) {
-					methods[strings.TrimPrefix(types.ExprString(node.Recv.List[0].Type), "*")] = node.Name.Name
+				if node.Recv != nil {
+					methods = append(methods, node)
 				}
 			}
 		}
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(methods)) {
-		if len(embeds[name]) > 0 {
-			problems = append(problems, name+" declares "+methods[name]+" and embeds "+embeds[name][0])
+	for _, method := range methods {
+		receiver := strings.TrimPrefix(types.ExprString(method.Recv.List[0].Type), "*")
+		_, isSeriesMethod := reflect.TypeFor[Series]().MethodByName(method.Name.Name)
+		for _, embedded := range embeds[receiver] {
+			if isReaderMethod(method) || isSeriesMethod && embedded == "model.Series" {
+				problems = append(problems, receiver+" declares "+method.Name.Name+" and embeds "+embedded)
+			}
 		}
 	}
 	return problems
@@ -112,5 +118,5 @@ func embeddedTypes(s *ast.StructType, file *ast.File) (names []string) {
 // isReaderMethod reports whether a declaration has the name of a method of Reader, and a SelectRequest as a parameter.
 func isReaderMethod(f *ast.FuncDecl) bool {
 	_, found := reflect.TypeFor[Reader]().MethodByName(f.Name.Name)
-	return found && f.Recv != nil && strings.Contains(types.ExprString(f.Type), "SelectRequest")
+	return found && strings.Contains(types.ExprString(f.Type), "SelectRequest")
 }

@@ -78,14 +78,14 @@ func TestCompareKeys(t *testing.T) {
 		}
 		all = append(all, b.Labels())
 	}
-	var list []KeyedSeries
+	var list []Series
 	for _, ls := range all {
-		list = append(list, &withKey{key: AppendKey(nil, ls)})
+		list = append(list, NewSeries(ls, nil))
 	}
 	for _, from := range []int{0, 100, 200, 390, 398, 400} {
 		some := slices.Clone(list[from:])
 		SortSeries(some)
-		if !slices.IsSortedFunc(some, func(a, b KeyedSeries) int { return labels.Compare(KeyLabels(a.Key()), KeyLabels(b.Key())) }) {
+		if !slices.IsSortedFunc(some, func(a, b Series) int { return labels.Compare(KeyLabels(a.Key()), KeyLabels(b.Key())) }) {
 			t.Errorf("series from %d on are not in order", from)
 		}
 	}
@@ -105,10 +105,10 @@ func TestCompareKeys(t *testing.T) {
 
 // BenchmarkSortSeries sorts the series of one metric of many, as they lie in memory.
 func BenchmarkSortSeries(b *testing.B) {
-	var list []KeyedSeries
+	var list []Series
 	for i := range 1_000_000 {
-		s := &withKey{key: AppendKey(nil, labels.FromStrings("__name__", fmt.Sprint("metric_", i%50), "env", "prod", "instance",
-			fmt.Sprintf("host-%05d.example.net:9100", i/500), "job", "node", "mode", fmt.Sprint(i/50%10)))}
+		s := &numberedSeries{cursor: NewKeyCursor(AppendKey(nil, labels.FromStrings("__name__", fmt.Sprint("metric_", i%50), "env", "prod", "instance",
+			fmt.Sprintf("host-%05d.example.net:9100", i/500), "job", "node", "mode", fmt.Sprint(i/50%10))))}
 		if i%50 == 7 {
 			list = append(list, s)
 		}

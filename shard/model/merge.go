@@ -16,11 +16,10 @@ func MergeSelections(sels []*Selection) *Selection {
 	if sources < 2 {
 		return out
 	}
-	keyed := keyed(all)
 	out.Series = make([]Series, 0, len(all))
 	var previous []byte
-	for i, at := range Order(keyed) {
-		if key := keyed[at].Key(); i == 0 || !bytes.Equal(key, previous) {
+	for i, at := range Order(all) {
+		if key := all[at].Key(); i == 0 || !bytes.Equal(key, previous) {
 			out.Series, previous = append(out.Series, all[at]), key
 		}
 	}
@@ -127,12 +126,7 @@ func (u *streamUnion) load(ctx context.Context) (first *streamCursor, err error)
 
 // position returns the key by which a series is assigned to a piece. It is valid until the next call.
 func (u *streamUnion) position(s Series) []byte {
-	var key []byte
-	if keyed, ok := s.(KeyedSeries); ok {
-		key = keyed.Key()
-	} else {
-		key = AppendKey(nil, s.Labels())
-	}
+	key := s.Key()
 	if u.together == "" {
 		return key
 	}

@@ -152,24 +152,6 @@ func (s *Selection) Close() {
 	s.Series = nil
 }
 
-// Series is one selected series. Different series of a selection may be read
-// concurrently, one series by one goroutine at a time.
-type Series interface {
-	// Labels returns the series' labels, immutable.
-	Labels() labels.Labels
-	// Read appends the series' samples in the selection's range to dst: in order of
-	// time, one a timestamp. dst is the caller's; nothing in it aliases storage.
-	Read(dst *Columns) error
-}
-
-// Prefetcher is a Series that can prepare the CPU cache for reading several series in a row.
-type Prefetcher interface {
-	// Prefetch starts loading the memory that reading the windows of the series in next will use. later are
-	// the series that will probably be next in the following call. It ignores series of other types, does no
-	// I/O, and has no other effect.
-	Prefetch(next, later []Series, w *Windows)
-}
-
 // Columns holds samples of one series: floats and histograms, each in order of
 // time. No timestamp is in both.
 type Columns struct {

@@ -12,9 +12,9 @@ import (
 const fewSeries = 8
 
 // SortSeries sorts series by their labels.
-func SortSeries(list []KeyedSeries) {
+func SortSeries(list []Series) {
 	if len(list) <= fewSeries {
-		slices.SortFunc(list, func(a, b KeyedSeries) int { return compareCursors(KeyCursorOf(a), KeyCursorOf(b)) })
+		slices.SortFunc(list, func(a, b Series) int { return compareCursors(a.KeyCursor(), b.KeyCursor()) })
 		return
 	}
 
@@ -25,7 +25,7 @@ func SortSeries(list []KeyedSeries) {
 }
 
 // Order returns the indexes of series, sorted by their labels.
-func Order(list []KeyedSeries) []int32 {
+func Order(list []Series) []int32 {
 	order := make([]int32, len(list))
 	if len(list) < 2 {
 		return order
@@ -34,7 +34,7 @@ func Order(list []KeyedSeries) []int32 {
 	s := seriesSorter{cursors: make([]KeyCursor, len(list))}
 	for i, x := range list {
 		order[i] = int32(i)
-		s.cursors[i] = KeyCursorOf(x)
+		s.cursors[i] = x.KeyCursor()
 	}
 	s.sort(order)
 	return order

@@ -13,14 +13,14 @@ import (
 
 // numberedSeries has only a cursor, so using its key panics.
 type numberedSeries struct {
-	KeyedSeries
+	Series
 	cursor KeyCursor
 }
 
 func (s *numberedSeries) KeyCursor() KeyCursor { return s.cursor }
 
 // numbered returns a series whose labels are appended to a dictionary.
-func numbered(ls labels.Labels, dictionary *[]string) KeyedSeries {
+func numbered(ls labels.Labels, dictionary *[]string) Series {
 	var numbers []byte
 	ls.Range(func(l labels.Label) {
 		numbers = binary.AppendUvarint(numbers, uint64(len(*dictionary)))
@@ -40,7 +40,7 @@ func TestSortSeriesOrdersByLabels(t *testing.T) {
 		omit := rng.Float64() * rng.Float64()
 		variety := 1 + rng.IntN(len(prefixes))
 		var dictionaries [2][]string
-		var list []KeyedSeries
+		var list []Series
 		var want []labels.Labels
 		for range rng.IntN(400) {
 			key := []byte{}
@@ -55,14 +55,14 @@ func TestSortSeriesOrdersByLabels(t *testing.T) {
 			if source := rng.IntN(3); source < len(dictionaries) {
 				list = append(list, numbered(KeyLabels(key), &dictionaries[source]))
 			} else {
-				list = append(list, &withKey{key: key})
+				list = append(list, &numberedSeries{cursor: NewKeyCursor(key)})
 			}
 		}
 
 		slices.SortFunc(want, labels.Compare)
 		SortSeries(list)
 		for i, s := range list {
-			require.Zero(t, labels.Compare(want[i], KeyCursorOf(s).Labels()), "series %d of %d", i, len(list))
+			require.Zero(t, labels.Compare(want[i], s.KeyCursor().Labels()), "series %d of %d", i, len(list))
 		}
 	}
 }

@@ -46,24 +46,14 @@ const (
 	NeedAll                     // every sample
 )
 
-// WindowedSeries is a Series that can skip the samples that a query does not need.
-type WindowedSeries interface {
-	Series
-	// ReadWindows is Read for empty columns. It may omit samples that are in no window. It may also
-	// replace consecutive floats that are in the same windows with fewer entries that satisfy w.Need,
-	// in which case dst.N contains the number of samples that each entry represents. Start timestamps
-	// are omitted unless w.Starts requires them. See also Columns.Drain and Columns.Histograms.
-	ReadWindows(dst *Columns, w *Windows) error
-}
-
-// MergeableSeries is a WindowedSeries that can deduplicate itself with the series of other HA senders
+// MergeableSeries is a Series of a local shard, which can deduplicate itself with the series of other HA senders
 // without decoding the time ranges in which only one sender has samples.
 type MergeableSeries interface {
-	WindowedSeries
 	// ReadMerged is ReadWindows for the samples that package pair selects from senders. These are in
 	// the order of the replica label and include the receiver. If the result is not OK, dst is
 	// unchanged, and the caller must read and merge the series. The selection must include the whole
-	// buckets of the windows, and the samples around them that pair.Margin describes.
+	// buckets of the windows, and the samples around them that pair.Margin describes. It counts as a
+	// read of every sender, so no other goroutine may read one of them.
 	ReadMerged(dst *Columns, w *Windows, senders []Series) (Merged, error)
 }
 

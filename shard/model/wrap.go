@@ -13,6 +13,7 @@ type Middleware struct {
 	// Select handles every call of SelectStreams and Scan, and calls next to read from the wrapped Reader.
 	// It must be safe for concurrent use, and must keep the series sorted by labels. If Select
 	// fails after next has succeeded, it must close the streams.
+	// To change the labels or the samples of a series, replace it with one from NewSeries.
 	// If Select is nil, selections are passed through.
 	Select func(ctx context.Context, reqs []*SelectRequest, next SelectFunc) ([]*Stream, error)
 

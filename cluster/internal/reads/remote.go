@@ -200,8 +200,14 @@ type remoteSeries struct {
 // Labels implements model.Series.
 func (s *remoteSeries) Labels() labels.Labels { return model.KeyLabels(s.key) }
 
-// Key implements model.KeyedSeries.
+// Key implements model.Series.
 func (s *remoteSeries) Key() []byte { return s.key }
+
+// KeyCursor implements model.Series.
+func (s *remoteSeries) KeyCursor() model.KeyCursor { return model.NewKeyCursor(s.key) }
+
+// Fingerprint implements model.Series.
+func (s *remoteSeries) Fingerprint() uint64 { return model.Fingerprint(s.key) }
 
 // Read implements model.Series.
 func (s *remoteSeries) Read(dst *model.Columns) error {
@@ -213,7 +219,7 @@ func (s *remoteSeries) Read(dst *model.Columns) error {
 	return err
 }
 
-// ReadWindows implements model.WindowedSeries. The other node reduces the samples, so it can use its
+// ReadWindows implements model.Series. The other node reduces the samples, so it can use its
 // rollups and sends only a few entries per step.
 func (s *remoteSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
 	return s.read(dst, *w, dst.Fill)

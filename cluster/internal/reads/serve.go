@@ -205,7 +205,7 @@ func evictionOr(ctx context.Context, err error) error {
 // appendKeys appends the keys of series until dst is longer than PageBytes.
 func appendKeys(dst []byte, series []model.Series) []byte {
 	for _, s := range series {
-		if dst = wire.PutBytes(dst, s.(model.KeyedSeries).Key()); len(dst) > PageBytes {
+		if dst = wire.PutBytes(dst, s.Key()); len(dst) > PageBytes {
 			break
 		}
 	}
@@ -277,10 +277,10 @@ func (x *selection) load(read seriesRead) (err error) {
 	x.cols.Reset()
 	x.last.series, x.cols.Fill = -1, read.fill
 	s := x.series[read.series]
-	if windowed, ok := s.(model.WindowedSeries); ok && read.windows != (model.Windows{}) {
+	if read.windows != (model.Windows{}) {
 		w := read.windows
 		w.Counted = true // the query may have a sample limit
-		err = windowed.ReadWindows(&x.cols, &w)
+		err = s.ReadWindows(&x.cols, &w)
 	} else {
 		err = s.Read(&x.cols)
 	}

@@ -132,11 +132,8 @@ func countSamples(ctx context.Context, c *model.Columns, s model.Series, within 
 func readCounts(ctx context.Context, c *model.Columns, s model.Series, within span) error {
 	c.Reset()
 	c.Context = model.OmitNothing(ctx) // an outage of the object store must not hide samples that would be lost
-	if w, ok := s.(model.WindowedSeries); ok {
-		width := within.maxT - max(within.minT, -maxTime) + 1
-		return w.ReadWindows(c, &model.Windows{First: within.maxT, Width: width, Count: 1, Need: model.NeedEnds})
-	}
-	return s.Read(c)
+	width := within.maxT - max(within.minT, -maxTime) + 1
+	return s.ReadWindows(c, &model.Windows{First: within.maxT, Width: width, Count: 1, Need: model.NeedEnds})
 }
 
 // eachSeriesOfRule calls fn with the series that rule i applies to and that have samples in a time range.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -87,7 +89,7 @@ func newSampleCounter(a Allowance, selections int) *sampleCounter {
 func (c *sampleCounter) meter(series []model.Series, counted []bool) []model.Series {
 	metered, list := make([]meteredSeries, len(series)), make([]model.Series, len(series))
 	for i, s := range series {
-		metered[i] = meteredSeries{Series: s, counter: c, counted: &counted[i]}
+		metered[i] = meteredSeries{stored: s, counter: c, counted: &counted[i]}
 		list[i] = &metered[i]
 	}
 	return list
@@ -105,47 +107,41 @@ func (c *sampleCounter) closer(end func()) func() {
 
 // meteredSeries counts its samples when it is first read.
 type meteredSeries struct {
-	model.Series
+	stored  model.Series
 	counter *sampleCounter
 	counted *bool
 }
 
-// Key implements model.KeyedSeries.
-func (s *meteredSeries) Key() []byte {
-	if keyed, ok := s.Series.(model.KeyedSeries); ok {
-		return keyed.Key()
-	}
-	return model.AppendKey(nil, s.Labels())
-}
+// Labels implements model.Series.
+func (s *meteredSeries) Labels() labels.Labels { return s.stored.Labels() }
 
-// KeyCursor implements model.CursorSeries.
-func (s *meteredSeries) KeyCursor() model.KeyCursor { return model.KeyCursorOf(s.Series) }
+// Key implements model.Series.
+func (s *meteredSeries) Key() []byte { return s.stored.Key() }
 
-// Fingerprint implements model.FingerprintedSeries.
-func (s *meteredSeries) Fingerprint() uint64 { return model.FingerprintOf(s.Series) }
+// KeyCursor implements model.Series.
+func (s *meteredSeries) KeyCursor() model.KeyCursor { return s.stored.KeyCursor() }
+
+// Fingerprint implements model.Series.
+func (s *meteredSeries) Fingerprint() uint64 { return s.stored.Fingerprint() }
 
 // Read implements model.Series.
 func (s *meteredSeries) Read(dst *model.Columns) error {
 	before := len(dst.T) + len(dst.Hist)
-	if err := s.Series.Read(dst); err != nil {
+	if err := s.stored.Read(dst); err != nil {
 		return err
 	}
 	return s.count(len(dst.T) + len(dst.Hist) - before)
 }
 
-// ReadWindows implements model.WindowedSeries. Summarized samples count too, so that
+// ReadWindows implements model.Series. Summarized samples count too, so that
 // whether a query is allowed does not depend on how its samples are stored.
 func (s *meteredSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
-	windowed, ok := s.Series.(model.WindowedSeries)
-	if !ok {
-		return s.Read(dst)
-	}
 	if w.Need == model.NeedLast {
 		counted := *w
 		counted.Counted = true
 		w = &counted
 	}
-	if err := windowed.ReadWindows(dst, w); err != nil {
+	if err := s.stored.ReadWindows(dst, w); err != nil {
 		return err
 	}
 	samples := len(dst.T) + len(dst.Hist) + dst.Histograms.Samples() + int(dst.Drained)

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -40,13 +41,31 @@ type Vector struct {
 // NewVector returns the vector for the result of a request, which consists of groups or of series.
 func NewVector(marker *labels.Matcher, req *partial.Request, groups []*partial.Points, series []*partial.Series) *Vector {
 	v := &Vector{marker: marker, start: req.Start.UnixMilli(), step: max(1, req.Step.Milliseconds())}
-	for _, g := range groups {
-		v.series = append(v.series, &groupSeries{v, g})
+	v.series = make([]model.Series, 0, len(groups)+len(series))
+
+	allGroups := make([]groupSeries, len(groups))
+	for i, g := range groups {
+		allGroups[i] = groupSeries{Vector: v, points: g}
+		v.series = append(v.series, &allGroups[i])
 	}
-	for _, s := range series {
-		v.series = append(v.series, &runSeries{v, s})
+
+	allRuns := make([]runSeries, len(series))
+	for i, s := range series {
+		allRuns[i] = runSeries{Vector: v, encoded: s}
+		v.series = append(v.series, &allRuns[i])
 	}
 	return v
+}
+
+// cachedKey keeps the key of a result, which is otherwise encoded for each cursor unless a dictionary has it.
+type cachedKey struct {
+	once sync.Once
+	key  []byte
+}
+
+func (c *cachedKey) get(encode func() []byte) []byte {
+	c.once.Do(func() { c.key = encode() })
+	return c.key
 }
 
 // Len returns the number of series.
@@ -120,15 +139,19 @@ func (v *Vector) appendFloat(dst *model.Columns, step int, f float64) {
 type groupSeries struct {
 	*Vector
 	points *partial.Points
+	key    cachedKey
 }
 
 // Labels implements model.Series.
 func (s *groupSeries) Labels() labels.Labels { return s.points.Labels }
 
-// Key implements model.KeyedSeries.
-func (s *groupSeries) Key() []byte { return s.points.Key() }
+// Key implements model.Series.
+func (s *groupSeries) Key() []byte { return s.key.get(s.points.Key) }
 
-// Fingerprint implements model.FingerprintedSeries.
+// KeyCursor implements model.Series.
+func (s *groupSeries) KeyCursor() model.KeyCursor { return model.NewKeyCursor(s.Key()) }
+
+// Fingerprint implements model.Series.
 func (s *groupSeries) Fingerprint() uint64 { return s.points.Fingerprint() }
 
 // each calls fn for each step that has a value or a stale marker. i is the index of the value, or else -1.
@@ -165,7 +188,7 @@ func (s *groupSeries) Read(dst *model.Columns) error {
 	return nil
 }
 
-// ReadWindows implements model.WindowedSeries. It keeps the counter reset hints of the results.
+// ReadWindows implements model.Series. It keeps the counter reset hints of the results.
 func (s *groupSeries) ReadWindows(dst *model.Columns, _ *model.Windows) error {
 	if s.points.H == nil || dst.Histograms == nil {
 		return s.Read(dst)
@@ -184,15 +207,19 @@ func (s *groupSeries) ReadWindows(dst *model.Columns, _ *model.Windows) error {
 type runSeries struct {
 	*Vector
 	encoded *partial.Series
+	key     cachedKey
 }
 
 // Labels implements model.Series.
 func (s *runSeries) Labels() labels.Labels { return s.encoded.Labels }
 
-// Key implements model.KeyedSeries.
-func (s *runSeries) Key() []byte { return s.encoded.Key() }
+// Key implements model.Series.
+func (s *runSeries) Key() []byte { return s.key.get(s.encoded.Key) }
 
-// Fingerprint implements model.FingerprintedSeries.
+// KeyCursor implements model.Series.
+func (s *runSeries) KeyCursor() model.KeyCursor { return model.NewKeyCursor(s.Key()) }
+
+// Fingerprint implements model.Series.
 func (s *runSeries) Fingerprint() uint64 { return s.encoded.Fingerprint() }
 
 // Read implements model.Series.
@@ -209,3 +236,6 @@ func (s *runSeries) Read(dst *model.Columns) error {
 	}
 	return nil
 }
+
+// ReadWindows implements model.Series.
+func (s *runSeries) ReadWindows(dst *model.Columns, _ *model.Windows) error { return s.Read(dst) }

@@ -85,7 +85,7 @@ func readInOneWindow(t *testing.T, db *engine.DB) (read, stored int) {
 	defer sel.Close()
 	for _, s := range sel.Series {
 		var c model.Columns
-		if err := s.(model.WindowedSeries).ReadWindows(&c, &model.Windows{First: hours, Width: 2 * hours, Count: 1, Need: model.NeedEnds}); err != nil {
+		if err := s.ReadWindows(&c, &model.Windows{First: hours, Width: 2 * hours, Count: 1, Need: model.NeedEnds}); err != nil {
 			t.Fatal(err)
 		}
 		read += len(c.T)

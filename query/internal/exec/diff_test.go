@@ -604,7 +604,7 @@ func (f *fixed) SelectStreams(_ context.Context, reqs []*model.SelectRequest, _ 
 		out[i] = &model.Selection{}
 		for _, s := range f.all {
 			if part := s.part(req); len(part.t)+len(part.hist) > 0 && matches(s.lbls, req.Matchers) {
-				out[i].Series = append(out[i].Series, part)
+				out[i].Series = append(out[i].Series, model.NewSeries(s.lbls, part.read))
 			}
 		}
 	}
@@ -628,9 +628,7 @@ func (s *fixedSeries) part(req *model.SelectRequest) *fixedSeries {
 	return part
 }
 
-func (s *fixedSeries) Labels() labels.Labels { return s.lbls }
-
-func (s *fixedSeries) Read(dst *model.Columns) error {
+func (s *fixedSeries) read(dst *model.Columns) error {
 	dst.T, dst.V = append(dst.T, s.t...), append(dst.V, s.v...)
 	for _, h := range s.hist {
 		if h.H != nil {

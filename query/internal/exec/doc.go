@@ -63,7 +63,7 @@
 // # Files
 //
 //   - selector.go reads series, long ones in batches. It passes the windows to the storage, which
-//     can then use rollups instead of samples (model.WindowedSeries). kernel.go finds the window of
+//     can then use rollups instead of samples (Series.ReadWindows). kernel.go finds the window of
 //     each step, and batch.go distributes the work across CPU cores. range.go and range_*.go implement
 //     the range functions. counter.go and histogram_counter.go extend those for counters to deltas and
 //     to start timestamps. The loops of the range functions and the aggregations leave most of their

@@ -26,6 +26,7 @@ type growing struct {
 func (*growing) Metadata(context.Context, string) ([]model.Metadata, error) { return nil, nil }
 
 type growingSeries struct {
+	model.Series // for the labels
 	*growing
 	i int
 }
@@ -35,15 +36,12 @@ func (g *growing) SelectStreams(_ context.Context, reqs []*model.SelectRequest, 
 	for _, req := range reqs {
 		sel := &model.Selection{}
 		for i := 0; i < g.series && req.MaxT >= 0; i++ {
-			sel.Series = append(sel.Series, growingSeries{g, i})
+			ls := labels.FromStrings("__name__", "h", "i", string(rune('A'+i)))
+			sel.Series = append(sel.Series, growingSeries{model.NewSeries(ls, nil), g, i})
 		}
 		all = append(all, sel)
 	}
 	return model.Streams(all, nil)
-}
-
-func (s growingSeries) Labels() labels.Labels {
-	return labels.FromStrings("__name__", "h", "i", string(rune('A'+s.i)))
 }
 
 func (growingSeries) Read(*model.Columns) error { return errors.ErrUnsupported }

@@ -232,7 +232,7 @@ func (s *selector) readPrior(ctx context.Context, r *reading) (found bool, _ err
 func (s *selector) readExtra(ctx context.Context, r *reading, src model.Series, w *model.Windows) error {
 	c := model.Columns{Context: ctx, Histograms: &r.extra}
 	c.Reset()
-	if err := readWindows(src, &c, w); err != nil {
+	if err := src.ReadWindows(&c, w); err != nil {
 		return err
 	}
 	if !c.ConvertHistograms() {

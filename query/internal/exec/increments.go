@@ -18,5 +18,5 @@ func (s *selector) readInput(r *reading, src model.Series) error {
 	if s.sel.increments != nil {
 		return s.sel.increments.ReadWindows(src, &r.cols, r.windows)
 	}
-	return readWindows(src, &r.cols, &r.windows)
+	return src.ReadWindows(&r.cols, &r.windows)
 }

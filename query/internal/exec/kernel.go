@@ -33,7 +33,7 @@ type windows struct {
 	again   bool    // they are those of the series before
 
 	// n says for how many samples each stands, and before how many there are before each; empty if
-	// each stands for itself. See model.WindowedSeries.
+	// each stands for itself. See model.Series.ReadWindows.
 	n      []int32
 	before []int64
 

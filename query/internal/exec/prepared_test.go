@@ -47,6 +47,10 @@ func (s *podSeries) Labels() labels.Labels {
 
 func (s *podSeries) Key() []byte { return model.AppendKey(nil, s.Labels()) }
 
+func (s *podSeries) KeyCursor() model.KeyCursor { return model.NewKeyCursor(s.Key()) }
+
+func (s *podSeries) ReadWindows(dst *model.Columns, _ *model.Windows) error { return s.Read(dst) }
+
 func (s *podSeries) Fingerprint() uint64 { return model.Fingerprint(model.AppendKey(nil, s.labels)) }
 
 func (s *podSeries) Read(dst *model.Columns) error {

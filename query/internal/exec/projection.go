@@ -117,7 +117,7 @@ func (d *derivation) Key() []byte {
 	if d.added == nil {
 		return key
 	}
-	added := keyOf(d.added)
+	added := d.added.Key()
 	return mergeKeys(slices.Grow([]byte{}, len(key)+len(added)), key, added)
 }
 

@@ -37,7 +37,7 @@ func (s *selector) checkRetained(ctx context.Context) error {
 	return read.Check(footprint.Project(len(list), func(i int) (bytes int) {
 		r.cols.Reset()
 		s.requestStarts(r, &series{src: list[i]})
-		if readWindows(list[i], &r.cols, &r.windows) != nil {
+		if list[i].ReadWindows(&r.cols, &r.windows) != nil {
 			return 0 // the evaluation reports the error
 		}
 		s.useFloats(r)

@@ -407,13 +407,6 @@ func (s *selector) requestStarts(r *reading, out *series) {
 	}
 }
 
-func readWindows(s model.Series, dst *model.Columns, w *model.Windows) error {
-	if x, ok := s.(model.WindowedSeries); ok {
-		return x.ReadWindows(dst, w)
-	}
-	return s.Read(dst)
-}
-
 // useFloats makes the floats in r.cols the samples of r.win.
 func (s *selector) useFloats(r *reading) {
 	c, w := &r.cols, &r.win

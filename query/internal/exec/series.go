@@ -52,13 +52,26 @@ type series struct {
 }
 
 // labelSource is a model.Series or a *derivation.
-type labelSource interface{ Labels() labels.Labels }
+type labelSource interface {
+	Labels() labels.Labels
+	Key() []byte
+}
+
+// selected returns the selected series whose labels s still has, apart from a dropped name. It returns nil if they were
+// derived or decoded.
+func (s *series) selected() model.Series {
+	if s.set {
+		return nil
+	}
+	selected, _ := s.src.(model.Series)
+	return selected
+}
 
 // fingerprint identifies the labels of the series. The same labels can have different fingerprints, except in the
 // results of a projection.
 func (s *series) fingerprint() uint64 {
 	if s.hash == 0 {
-		if stored, ok := s.src.(model.FingerprintedSeries); ok && !s.set {
+		if stored := s.selected(); stored != nil {
 			s.hash = stored.Fingerprint()
 		} else {
 			s.hash = model.Fingerprint(s.encoded())
@@ -93,7 +106,7 @@ func (s *series) encoded() []byte {
 	case s.set:
 		s.key = model.AppendKey(nil, s.lbls)
 	case s.src != nil:
-		s.key = keyOf(s.src)
+		s.key = s.src.Key()
 	}
 	return s.key
 }
@@ -101,8 +114,8 @@ func (s *series) encoded() []byte {
 // cursor returns a cursor for the labels. Like encoded, it can include the metric name although s.nameless is set. It does
 // not build the key of a stored series.
 func (s *series) cursor() model.KeyCursor {
-	if s.key == nil && !s.set {
-		if stored, ok := s.src.(model.CursorSeries); ok {
+	if s.key == nil {
+		if stored := s.selected(); stored != nil {
 			return stored.KeyCursor()
 		}
 	}
@@ -122,16 +135,6 @@ func (s *series) labelValue(name string) []byte {
 			return value
 		}
 	}
-}
-
-// keyOf returns the labels as a canonical key.
-func keyOf(s labelSource) []byte {
-	if k, ok := s.(interface{ Key() []byte }); ok {
-		if key := k.Key(); key != nil {
-			return key
-		}
-	}
-	return model.AppendKey(nil, s.Labels())
 }
 
 // detach makes a series independent of its selection, whose memory it would otherwise retain. A prepared evaluation

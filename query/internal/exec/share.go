@@ -8,8 +8,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
-
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Repeated work is shared at two levels: a selector passes its results to the selectors that it
@@ -79,7 +77,7 @@ func (x *selector) receive(ctx context.Context, batch []series) (bool, error) {
 		if more, err := x.sel.unread(ctx); !more {
 			return false, err
 		}
-		want := model.FingerprintOf(x.sel.list[0])
+		want := x.sel.list[0].Fingerprint()
 		for len(batch) > 0 && !batch[0].hasFingerprint(want) {
 			batch = batch[1:]
 		}

@@ -268,20 +268,12 @@ func (ev *evaluation) checkedReader(r model.Reader, joins *joinState) model.Read
 // checkTypes is set, series with a type or a unit. It does not use their keys if there is nothing to check.
 func checkSeries(list []model.Series, splitLabel string, checkTypes bool) error {
 	for _, s := range list {
-		if splitLabel != "" && hasLabel(s, splitLabel) {
+		if splitLabel != "" && model.KeyHas(s.Key(), splitLabel) {
 			return fmt.Errorf("%w: the series of an HA pair may be stored on different nodes", errUnfit)
 		}
-		if checkTypes && (hasLabel(s, commonmodel.MetricTypeLabel) || hasLabel(s, commonmodel.MetricUnitLabel)) {
+		if checkTypes && (model.KeyHas(s.Key(), commonmodel.MetricTypeLabel) || model.KeyHas(s.Key(), commonmodel.MetricUnitLabel)) {
 			return fmt.Errorf("%w: series have __type__ or __unit__ labels, which the expression drops", errUnfit)
 		}
 	}
 	return nil
-}
-
-// hasLabel avoids decoding the labels of a series that has a key.
-func hasLabel(s model.Series, name string) bool {
-	if keyed, ok := s.(model.KeyedSeries); ok {
-		return model.KeyHas(keyed.Key(), name)
-	}
-	return s.Labels().Has(name)
 }

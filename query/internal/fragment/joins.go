@@ -111,7 +111,7 @@ func (f *joinState) storedKey(s joinedSeries) (uint64, error) {
 // register records the keys of selected series, and fails unless they are unique.
 func (f *joinState) register(list []model.Series) error {
 	for i := 0; f.changesLabels() && i < len(list); i++ {
-		s := joinedSeries{list[i], model.FingerprintOf(list[i])}
+		s := joinedSeries{list[i], list[i].Fingerprint()}
 		key, err := f.storedKey(s)
 		if err != nil {
 			return err

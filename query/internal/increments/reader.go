@@ -59,15 +59,14 @@ func (r *Reader) ReadWindows(series model.Series, c *model.Columns, w model.Wind
 
 // readCounter reads the samples on which the totals of the windows depend.
 func readCounter(series model.Series, c *model.Columns, w *model.Windows) error {
-	windowed, ok := series.(model.WindowedSeries)
 	hasGaps := w.Count > 1 && w.Step > w.Width // The storage would omit the sample that precedes each window.
-	if !ok || hasGaps {
+	if hasGaps {
 		return series.Read(c)
 	}
 
 	w.Need = model.NeedCounter
 	w.Starts = model.AllStarts
-	return windowed.ReadWindows(c, w)
+	return series.ReadWindows(c, w)
 }
 
 // Convert replaces the samples of a series in c with their increments, and removes those whose increment is unknown.

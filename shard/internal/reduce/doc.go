@@ -1,5 +1,5 @@
 // Package reduce turns the samples of a series into the few entries that a query needs from each of
-// its windows, as model.WindowedSeries specifies.
+// its windows, as model.Series.ReadWindows specifies.
 //
 // The starts and ends of all windows divide time into cells, so all samples of a cell are in the same
 // windows. A [Reducer] receives decoded samples, rollups and chunk statistics in time order, and

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// droppedSeriesBytes is the memory of a droppedSeries, without its labels.
-	droppedSeriesBytes = 128
+	// droppedSeriesBytes is the memory of a droppedSeries and its model.Series, without their labels and key.
+	droppedSeriesBytes = 224
 	// mergedSampleBytes is the memory that merging needs per sample, without the buckets of a histogram.
 	mergedSampleBytes = 96
 )
@@ -82,7 +82,7 @@ func (d *dropReader) apply(read *budget.Read, stored []model.Series, ms []*label
 		}
 		changed = changed || !labels.Equal(before, after)
 		list = append(list, &droppedSeries{labels: after, inputs: []model.Series{s}, read: read})
-		if err := memory.Add(droppedSeriesBytes + int(after.ByteSize())); err != nil {
+		if err := memory.Add(droppedSeriesBytes + 2*int(after.ByteSize())); err != nil {
 			return nil, err
 		}
 	}
@@ -99,7 +99,7 @@ func (d *dropReader) apply(read *budget.Read, stored []model.Series, ms []*label
 			continue
 		}
 		last = s
-		out = append(out, s)
+		out = append(out, model.NewSeries(s.labels, s.Read))
 	}
 	return out, nil
 }
@@ -111,16 +111,13 @@ type droppedSeries struct {
 	read   *budget.Read
 }
 
-// Labels implements model.Series.
-func (s *droppedSeries) Labels() labels.Labels { return s.labels }
-
 // mergedSample is a histogram if H or FH is set, and otherwise a float.
 type mergedSample struct {
 	model.HistogramSample
 	v float64
 }
 
-// Read implements model.Series. As in the storage, samples with the same timestamp overwrite each other.
+// Read implements model.Series.Read. As in the storage, samples with the same timestamp overwrite each other.
 func (s *droppedSeries) Read(dst *model.Columns) error {
 	if len(s.inputs) == 1 {
 		return s.inputs[0].Read(dst)
