@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/server/dash"
 	"github.com/strandline-db/strandline/server/internal/routing/routingtest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // addEvery stores a constant at regular times, from one age to a lower one, both inclusive.
@@ -207,8 +208,13 @@ func TestCalendarWindows(t *testing.T) {
 	}
 }
 
+// incompleteNode omits a shard from every read, with a warning that needs escaping.
+type incompleteNode struct{ topology.Standalone }
+
+func (incompleteNode) Warnings(context.Context) []string { return []string{"a \"shard\"\nis missing"} }
+
 func TestCSV(t *testing.T) {
-	f := newFixture(t, &dash.Options{Warnings: func(context.Context) []string { return []string{"a \"shard\"\nis missing"} }})
+	f := newFixture(t, &dash.Options{Node: incompleteNode{}})
 	for country, amounts := range map[string][2]float64{"007": {1e6 + 0.1, 1e6 + 12.44}, "=1+1": {0.1, 0.3}} {
 		f.add(t, fmt.Sprintf(`revenue{country=%q}`, country), 20*day, amounts[0], nil)
 		f.add(t, fmt.Sprintf(`revenue{country=%q}`, country), 19*day, amounts[1], nil)
