@@ -272,7 +272,8 @@ func TestRepeatsKeepTheStartTimestamp(t *testing.T) {
 
 	stored := &lastBatch{}
 	repeater := pushgroups.New()
-	repeater.Open(pushgroups.Options{Records: f, Appender: stored, Relabeler: f.ingest, Lookback: 5 * time.Minute, Clock: f.clock})
+	repeater.Open(pushgroups.Options{Records: f, Appender: stored, Relabeler: f.ingest, Node: topology.Standalone{},
+		Lookback: 5 * time.Minute, Clock: f.clock})
 	f.clock.Advance(2 * interval)
 	_, err := repeater.Repeat(t.Context())
 	require.NoError(t, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -27,7 +28,7 @@ func serveGet(t testing.TB, r model.Reader, c clock.Clock) func(target string) *
 	e, err := query.New(r, &query.Options{Clock: c, MaxSamples: 10_000})
 	require.NoError(t, err)
 	a := api.New(r, e, &api.Options{Clock: c})
-	s := Open(Options{Query: e, QueryReader: r, Clock: c, Drops: &DropWatcher{}, FS: vfs.OS{},
+	s := Open(Options{Node: topology.Standalone{}, Query: e, QueryReader: r, Clock: c, Drops: &DropWatcher{}, FS: vfs.OS{},
 		File: filepath.Join(t.TempDir(), "usage.json"), Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(s.Close)
 
