@@ -67,6 +67,7 @@ const markTimeout = 5 * time.Second
 // read their last values for Lookback, and take their end for an outage during which alerts must not resolve.
 // It ignores the cancellation of ctx.
 func (s *SelfScrape) markReplaced(ctx context.Context, now time.Time, live seriesKeys) error {
+	// The metrics of a program continue in its own process, and no other server takes them over.
 	isReplaced := s.isOwn() && s.Node.CheckWrite() != nil
 	if !isReplaced {
 		return nil
@@ -102,6 +103,7 @@ func (s *SelfScrape) mark(ctx context.Context, ended []string, t int64) error {
 // markRemoved stores a stale marker for the up series of each known node that is no longer a member, and updates known.
 // Every node does this, because the one that has reported the removed node as down may have stopped.
 func (s *SelfScrape) markRemoved(ctx context.Context, now time.Time, known map[string]bool) error {
+	// Only the server's own scrape stores up series for other nodes.
 	if !s.isOwn() || !topology.InCluster(s.Node) || s.Storage == nil {
 		return nil
 	}

@@ -63,7 +63,7 @@ func subscriptionGroups(list []*Subscription) []GroupSpec {
 // record of alerts for Alertmanager.
 func subscriptionOptions(shared *Options, s *Subscription) *Options {
 	o := *shared
-	o.isSubscription = true
+	o.isSubscription = true // Its state is in the records, so no handover is needed.
 	o.Store = nil
 	o.Query = s.Query
 	o.AccessOf = func(*auth.Owner) (*auth.Access, error) { return s.Access() }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/shard/model/topology"
@@ -20,7 +19,7 @@ const (
 	compareTimeout = time.Second
 )
 
-// clusterFeature serves the other nodes, takes part in distributing the work, and reports the problems of the cluster.
+// clusterFeature serves the other nodes, takes part in distributing the work, and reports this node's health to them.
 // A standalone server does not have it.
 type clusterFeature struct {
 	wiring.FeatureDefaults
@@ -28,6 +27,8 @@ type clusterFeature struct {
 	collector *collectorFeature
 	standby   *standbyFeature
 	log       *slog.Logger
+
+	isAnnounced bool // the first Reload has run
 }
 
 // Calls implements wiring.Feature.
@@ -68,9 +69,11 @@ func (f *clusterFeature) Starting() bool {
 
 // Reload completes the start of the node, once all features have their first settings.
 func (f *clusterFeature) Reload(c *wiring.Core) {
-	if f.node.accessCompared.Load() {
+	if f.isAnnounced {
 		return
 	}
+	f.isAnnounced = true
+
 	f.node.ReportConditions(func() cluster.Conditions { return f.conditions(c) })
 
 	// A node with other scopes than the majority must reject even its first request.
@@ -78,11 +81,6 @@ func (f *clusterFeature) Reload(c *wiring.Core) {
 	defer cancel()
 	f.node.RefreshSettings(ctx)
 	f.node.accessCompared.Store(true)
-}
-
-// Problems implements wiring.Feature.
-func (f *clusterFeature) Problems() []condition.Problem {
-	return append(healthProblems(f.node.Node), settingProblems(f.node.Node)...)
 }
 
 // Drain transfers this node's leaderships to other nodes. A node whose storage has failed must stop without that delay.

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
@@ -188,6 +189,10 @@ func (n *clusterNode) hasUnfitMember() bool {
 		}
 	}
 	return false
+}
+
+func (n *clusterNode) problems() []condition.Problem {
+	return append(healthProblems(n.Node), settingProblems(n.Node)...)
 }
 
 func (n *clusterNode) installationID(*engine.DB) string { return n.ClusterID() }

@@ -17,8 +17,8 @@
 //  4. Start the features that need the open storage, and mount their routes. features.go lists them, including
 //     those of the shared wiring in cmd/strandline/internal/wiring.
 //
-// Features learn about a cluster or a standby only through the node, which is standalone (node.go) or a member of a
-// cluster (clusternode.go).
+// Features learn about a cluster, and about their role in a standby pair, through the node. It is standalone (node.go) or a
+// member of a cluster (clusternode.go).
 //
 // The package does not handle signals or exit the process. Unless [Config.OwnsProcess] is set, it changes no
 // process-wide setting. A process can run several servers concurrently if each has its own data directory.

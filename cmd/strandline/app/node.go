@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
@@ -40,6 +41,9 @@ type localNode interface {
 	readsWithoutQuorum() bool
 	// hasUnfitMember reports whether a member cannot scrape, so that the others take over its work.
 	hasUnfitMember() bool
+
+	// problems returns the unhealthy members, and the settings that differ between them.
+	problems() []condition.Problem
 
 	// shareSettings replaces this node's values of the settings that must be equal on all nodes.
 	shareSettings(loaded *settings, initial *config.Config, a *auth.Authenticator)
@@ -89,9 +93,10 @@ func (standaloneNode) serveQueries(*query.Engine)                               
 func (standaloneNode) awaitCreation(context.Context, model.WatchableRecordStore) error { return nil }
 func (standaloneNode) leave()                                                          {}
 
-func (standaloneNode) checkReady() error        { return nil }
-func (standaloneNode) readsWithoutQuorum() bool { return false }
-func (standaloneNode) hasUnfitMember() bool     { return false }
+func (standaloneNode) checkReady() error             { return nil }
+func (standaloneNode) readsWithoutQuorum() bool      { return false }
+func (standaloneNode) hasUnfitMember() bool          { return false }
+func (standaloneNode) problems() []condition.Problem { return nil }
 
 func (standaloneNode) shareSettings(*settings, *config.Config, *auth.Authenticator) {}
 func (standaloneNode) accessDiffers(string, bool) bool                              { return false }
@@ -119,7 +124,7 @@ func (r *pairRole) CheckWrite() error {
 	return nil
 }
 
-// Active implements topology.Role.
+// Active implements topology.Role. Like WatchActive, it requires that standbyFeature has started.
 func (r *pairRole) Active() bool { return r.service.Load().Active() }
 
 // WatchActive implements topology.Role.

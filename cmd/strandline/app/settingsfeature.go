@@ -12,7 +12,7 @@ import (
 	"github.com/strandline-db/strandline/server/ingest"
 )
 
-// settingsFeature passes the settings to the storage and the cluster, and reports the problems that they cause.
+// settingsFeature passes the settings to the storage and the cluster, and reports their problems.
 type settingsFeature struct {
 	wiring.FeatureDefaults
 	env  *environment
@@ -35,6 +35,7 @@ func (f *settingsFeature) Problems() []condition.Problem {
 	return slices.Concat(
 		configurationProblems(f.env),
 		tokenProblems(f.env.reloads.current().Tokens, time.Now()),
+		f.env.node.problems(),
 		tierProblems(&stats.Tier),
 		backupProblems(c.DB.ObjectStatus()),
 		teamProblems(c.HTTP.Authenticator(), loaded),

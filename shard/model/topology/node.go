@@ -68,8 +68,8 @@ type Role interface {
 	// Active reports whether this node may scrape, evaluate rules and send notifications. A primary that has just
 	// started can accept writes before it is active.
 	Active() bool
-	// WatchActive returns a new channel that receives a value after the result of Active or CheckWrite has changed. The
-	// channel is never released, so call it once per component.
+	// WatchActive returns a new channel that receives a value after a promotion, a demotion or another change of Active.
+	// The channel is never released, so call it once per component.
 	WatchActive() <-chan struct{}
 }
 

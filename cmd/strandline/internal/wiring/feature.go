@@ -27,7 +27,7 @@ type Feature interface {
 	// are still served.
 	StartTasks(*Core) (stop func())
 	// Reload applies the reloadable settings, which have been validated. It is called once before the routes are served,
-	// and after each reload of the settings. It can use all features.
+	// and whenever the settings or a file that they refer to may have changed. It can use all features.
 	Reload(*Core)
 	// Calls returns the handlers for the requests of other nodes. It is called once, and only in a cluster.
 	Calls() []httpjson.CallHandler

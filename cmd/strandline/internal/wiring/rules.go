@@ -229,6 +229,10 @@ func deliveryProblems(cause string) []condition.Problem {
 // isolatedNode is the node of the rules of an isolated server.
 type isolatedNode struct{ topology.Node }
 
+// NodeName implements topology.Node. In a cluster, the rules would list the alerts of their checkpoints as those of another
+// node, although the checkpoints of an isolated copy are the original's and never change.
+func (isolatedNode) NodeName() string { return "" }
+
 // Active implements topology.Node.
 func (isolatedNode) Active() bool { return false }
 

@@ -37,10 +37,6 @@ func (f *Waste) Start(c *Core) error {
 		Subscriptions:      func(fn func(team, id, name, expr string)) { c.Rules.Alerts.EachQuery(fn) },
 		Rules:              func() []rules.GroupSpec { return append(c.Rules.Catalog.Groups(), c.Rules.Catalog.InactiveGroups()...) },
 	}
-	if o.Relabeling == nil {
-		o.Relabeling = func() []*relabel.Config { return nil }
-	}
-
 	f.Service = waste.Open(o)
 	return nil
 }
