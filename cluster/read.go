@@ -23,7 +23,7 @@ const (
 	Linearizable = topology.Linearizable
 )
 
-// Wanted specifies the consistency and completeness that a read requires.
+// Wanted specifies the consistency and completeness that a read requires. The manual shows it and the levels under these names.
 type Wanted = topology.Freshness
 
 // Sync waits until a read can meet the requirements w, and returns the context for that read. It also returns the

@@ -11,7 +11,6 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/topology"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -44,7 +43,7 @@ func (s *Service) follow(ctx context.Context) {
 	defer withdraw()
 
 	roleChanged := s.o.Node.WatchActive()
-	granted := s.o.Node.Work(topology.Subscriptions).Changed()
+	granted := s.o.Node.Subscriptions().Changed()
 	var grant uint64
 	var tracked map[string]*assigned
 	for outdated := true; ; {

@@ -3,7 +3,7 @@
 // resolves.
 //
 // The package serves /api/v1/alerts/subscribe. Subscriptions are records in a Store, which is replicated to every node of
-// a cluster. The package evaluates nothing itself. The node that has the lease on them passes the subscriptions to its
+// a cluster. The package evaluates nothing itself. The node that has the grant for them passes the subscriptions to its
 // rules.Manager, which keeps their state and queues their messages with package outbox. That node also runs the
 // webhook.Dispatcher, for the messages of both subscriptions and stored rules.
 //

@@ -36,7 +36,7 @@ type Options struct {
 	Manager *rules.Manager
 	// Catalog, if set, has the stored rules whose webhook messages the Service also delivers.
 	Catalog *rules.Catalog
-	// Node must be active, and have the lease on the subscriptions, to evaluate them. Default: a standalone server.
+	// Node must be active, and have the grant for the subscriptions, to evaluate them. Default: a standalone server.
 	Node topology.Node
 
 	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it is nil, the subscriptions of teams
@@ -150,7 +150,7 @@ func (s *Service) grant() uint64 {
 	if !s.o.Node.Active() { // The primary calls the webhooks.
 		return 0
 	}
-	return s.o.Node.Work(topology.Subscriptions).Grant(0)
+	return s.o.Node.Subscriptions().Grant(0)
 }
 
 func decode(rec *model.Record) (*Subscription, error) {

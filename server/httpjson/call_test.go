@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
 // testCluster is the cluster of node n1. The node "down" never responds, and all others use mux.
@@ -101,7 +102,7 @@ func TestCallOnOthers(t *testing.T) {
 		require.Equal(t, map[string]int{"n2": 7}, responses, "responses in a cluster")
 		require.Equal(t, map[string]error{"down": context.DeadlineExceeded}, errs, "errors in a cluster")
 
-		responses, errs = call.OnOthers(t.Context(), nil, NoQuery{})
+		responses, errs = call.OnOthers(t.Context(), topology.Standalone{}, NoQuery{})
 		require.Equal(t, map[string]int{}, responses, "responses in standalone mode")
 		require.Empty(t, errs, "errors in standalone mode")
 	})

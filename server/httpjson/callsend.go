@@ -9,17 +9,17 @@ import (
 	"sync"
 )
 
-// Leader reaches the leader of the metadata group. See cluster.Node.
+// Leader reaches the leader of the metadata group. See topology.Node.
 type Leader interface {
 	AskMetadataLeader(ctx context.Context, path, query string) (status int, body []byte, err error)
 }
 
-// Nodes reaches a member of the cluster by name. See cluster.Node.
+// Nodes reaches a member of the cluster by name. See topology.Node.
 type Nodes interface {
 	AskNode(ctx context.Context, name, path, query string) (status int, body []byte, err error)
 }
 
-// Cluster reaches all members of the cluster. See cluster.Node.
+// Cluster reaches all members of the cluster. See topology.Node.
 type Cluster interface {
 	Nodes
 	NodeName() string
@@ -66,22 +66,16 @@ func (c Call[Q, R]) OnNodes(ctx context.Context, nodes Nodes, names []string, qu
 	return responses, errs
 }
 
-// OnOthers is OnNodes for all members except this node. The cluster is nil in standalone mode.
+// OnOthers is OnNodes for all members except this node.
 func (c Call[Q, R]) OnOthers(ctx context.Context, cluster Cluster, query Q) (map[string]R, map[string]error) {
-	var others []string
-	if cluster != nil {
-		others = slices.Collect(maps.Keys(cluster.Members()))
-		others = slices.DeleteFunc(others, func(name string) bool { return name == cluster.NodeName() })
-	}
+	others := slices.Collect(maps.Keys(cluster.Members()))
+	others = slices.DeleteFunc(others, func(name string) bool { return name == cluster.NodeName() })
 	return c.OnNodes(ctx, cluster, others, query)
 }
 
-// OnPeers sends the call to the peers, which are nil in standalone mode. It returns the responses that it could decode,
+// OnPeers sends the call to the peers. It returns the responses that it could decode,
 // the names of the nodes that did not respond successfully, and the first decoding error.
 func (c Call[Q, R]) OnPeers(ctx context.Context, peers Peers, query Q) (responses []R, failed []string, err error) {
-	if peers == nil {
-		return nil, nil, nil
-	}
 	text, err := encodeQuery(query)
 	if err != nil {
 		return nil, nil, err

@@ -85,15 +85,14 @@ func (*clusterNode) Age(ctx context.Context) time.Duration { return cluster.Age(
 
 // Work implements topology.Node.
 func (n *clusterNode) Work(kind topology.Kind) topology.Lease {
-	switch kind {
-	case topology.Targets:
-		return n.assignment.Work(assign.Targets)
-	case topology.RuleGroups:
+	if kind == topology.RuleGroups {
 		return n.assignment.Work(assign.RuleGroups)
-	default:
-		return n.assignment.Subscriptions()
 	}
+	return n.assignment.Work(assign.Targets)
 }
+
+// Subscriptions implements topology.Node.
+func (n *clusterNode) Subscriptions() topology.Grants { return n.assignment.Subscriptions() }
 
 // Penalty implements assign.Cluster.
 func (n *clusterNode) Penalty(member string, kind assign.Kind) int {

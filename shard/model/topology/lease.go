@@ -9,9 +9,16 @@ type Kind int
 const (
 	Targets    Kind = iota // scrape targets
 	RuleGroups             // groups of recording and alerting rules
-	// Subscriptions are the alert subscriptions. They are not divided: all units are granted to one node.
-	Subscriptions
 )
+
+// Grants tells a node which work it may do. The methods may be called concurrently, and do not block.
+type Grants interface {
+	// Grant returns 0 unless this node may run a unit of work. It returns a different number after each interruption, during
+	// which another node may have run the unit.
+	Grant(unit uint64) uint64
+	// Changed receives a value after the result of Grant may have changed. Only one goroutine may receive from it.
+	Changed() <-chan struct{}
+}
 
 // Lease is a node's share of one kind of work. The work consists of units, whose IDs are the same on all nodes. Each node
 // offers the units that it could run, and runs those that are granted to it.
@@ -25,11 +32,7 @@ type Lease interface {
 	// Offer replaces the units that this node can run. versions has a digest of each unit's configuration, and a unit
 	// whose version changes loses its grant. sources can be nil, and a unit can belong to any number of them.
 	Offer(versions map[uint64]uint64, sources map[uint64]Source)
-	// Grant returns 0 unless this node may run a unit. It returns a different number after each interruption, during which
-	// another node may have run the unit.
-	Grant(unit uint64) uint64
-	// Changed receives a value after the result of Grant may have changed. Only one goroutine may receive from it.
-	Changed() <-chan struct{}
+	Grants
 	// Epoch returns 0 while this node has no contact with the leader that grants the units, so that possibly no node runs
 	// them. Otherwise, it returns a different number after each loss of contact.
 	Epoch() uint64

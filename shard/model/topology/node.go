@@ -59,6 +59,8 @@ type Node interface {
 
 	// Work returns this node's lease on a kind of work. It ignores the Role, so work may run only if both allow it.
 	Work(Kind) Lease
+	// Subscriptions grants all alert subscriptions to the leader of the metadata group, for its term. It ignores the Role too.
+	Subscriptions() Grants
 }
 
 // Role is the part of a Node that depends on its side of a standby pair. A server without a pair is always the primary.

@@ -66,6 +66,9 @@ func (Standalone) AskMetadataLeader(context.Context, string, string) (status int
 // Work implements Node.
 func (Standalone) Work(Kind) Lease { return SoleLease{} }
 
+// Subscriptions implements Node.
+func (Standalone) Subscriptions() Grants { return SoleLease{} }
+
 // Primary is the Role of a server without a standby pair.
 type Primary struct{}
 

@@ -94,7 +94,7 @@ type Member struct {
 
 // New returns a Member that offers nothing.
 func New(o Options) *Member {
-	m := &Member{o: o, decide: decide, subscriptions: &LeaderWork{cluster: o.Cluster, changed: make(chan struct{}, 1)}}
+	m := &Member{o: o, decide: decide, subscriptions: &LeaderWork{changed: make(chan struct{}, 1)}}
 	m.owners.leader = o.Cluster
 	m.mu.revision = rand.Uint64()>>1 + 1 // so that the numbers do not repeat after a restart
 	m.mu.starting = true

@@ -33,6 +33,9 @@ func (n Node) Work(kind topology.Kind) topology.Lease {
 	return n.Lease
 }
 
+// Subscriptions implements topology.Node.
+func (n Node) Subscriptions() topology.Grants { return n.Work(topology.RuleGroups) }
+
 // Now implements topology.Node.
 func (n Node) Now() time.Time {
 	if n.OnNow == nil {
