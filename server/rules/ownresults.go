@@ -70,7 +70,7 @@ func (s *Spec) ExpressionFor(access *auth.Access) string {
 }
 
 // hiddenInput returns a warning if a rule without a scope selects a series that exists only with auth.TeamLabel, which it
-// does not see. ctx must have no scope.
+// does not see. ctx must be unrestricted.
 func (o *Options) hiddenInput(ctx context.Context, recorded *teamresults.Metrics, g *GroupSpec, s *Spec, access *auth.Access, ts time.Time) []string {
 	if g.File == SLOFile {
 		return nil

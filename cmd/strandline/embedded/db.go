@@ -9,11 +9,13 @@ import (
 	"sync"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
+	"github.com/strandline-db/strandline/query"
 )
 
 // DB is an open database.
 type DB struct {
 	core     *wiring.Core
+	query    *query.Engine // reads all series, because the program has no scope
 	log      *slog.Logger
 	notifier *notifier  // nil without Options.OnAlert
 	failed   chan error // receives a failure of the storage

@@ -25,7 +25,7 @@ func (db *DB) Query(ctx context.Context, expr string, at time.Time) ([]Sample, e
 	if at.IsZero() {
 		at = time.Now()
 	}
-	result, err := db.core.Query.Unrestricted().Instant(ctx, expr, at, query.QueryOptions{Client: client})
+	result, err := db.query.Instant(ctx, expr, at, query.QueryOptions{Client: client})
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func (db *DB) QueryRange(ctx context.Context, expr string, start, end time.Time,
 		return nil, fmt.Errorf("the range from %v to %v is invalid; set a start that is not after the end", start, end)
 	}
 
-	result, err := db.core.Query.Unrestricted().Range(ctx, expr, start, end, step, query.QueryOptions{Client: client})
+	result, err := db.query.Range(ctx, expr, start, end, step, query.QueryOptions{Client: client})
 	if err != nil {
 		return nil, err
 	}

@@ -82,6 +82,7 @@ func (db *DB) start(dir string, o *Options) error {
 	db.core.Rules.Catalog.SetDefaults(db.core.Query.Parser(), rules.Defaults{Interval: defaults.RuleInterval})
 	db.core.Rules.Catalog.SetConfigured(groups)
 	db.core.SLO.Set(objectives)
+	db.query = db.core.Query.Unrestricted()
 	db.timestamps = &timestamper{now: time.Now, storage: storage.Reader()}
 	db.core.ServeInProcess()
 	return nil

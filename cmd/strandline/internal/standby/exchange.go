@@ -204,7 +204,7 @@ func (s *Service) checkReplacement(ctx context.Context, v *view, other *report) 
 func (s *Service) checkEmpty(ctx context.Context) error {
 	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the samples of a new standby"})
 	defer read.Close()
-	all := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64, Limit: 1}
+	all := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}
 	return s.o.Reader.Scan(ctx, all, func(model.Series) error { return errNotEmpty })
 }
 
