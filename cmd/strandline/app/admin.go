@@ -14,6 +14,6 @@ type adminFeature struct {
 
 // Start implements wiring.Feature.
 func (f *adminFeature) Start(c *wiring.Core) error {
-	f.Service = &admin.Service{DB: c.DB, Cluster: f.env.node.member(), Reader: c.Stored, Settings: f.env.reloads.current}
+	f.Service = &admin.Service{DB: c.DB, Cluster: f.env.node.member(), Reader: c.Stored, Settings: f.env.currentSettings}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 
 // reportedSettings returns the settings in effect for the API, without secrets.
 func (e *environment) reportedSettings(db *engine.DB) *config.Config {
-	c := e.reloads.current().Redacted()
+	c := e.currentSettings().Redacted()
 	values := derivedValues(c, e.initialLimit, maxOpenFiles(), db.MaxSeries())
 	values["kafka-group"] = kafkaIdentity{e, db}.group()
 	return c.WithValues(values)

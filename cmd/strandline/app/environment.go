@@ -95,12 +95,15 @@ func (e *environment) flushTraces() {
 	}
 }
 
+// currentSettings returns the settings in effect. The caller must not modify them.
+func (e *environment) currentSettings() *config.Config { return e.reloads.current() }
+
 // externalLabels returns the external labels in effect.
-func (e *environment) externalLabels() labels.Labels { return e.reloads.current().ExternalLabels }
+func (e *environment) externalLabels() labels.Labels { return e.currentSettings().ExternalLabels }
 
 // relabelConfigs returns the relabeling rules of writes that are in effect.
 func (e *environment) relabelConfigs() []*relabel.Config {
-	return e.reloads.current().WriteRelabelConfigs
+	return e.currentSettings().WriteRelabelConfigs
 }
 
 // warnAboutUnusedGatherer logs that the settings keep the program's metrics from being stored.

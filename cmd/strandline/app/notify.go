@@ -16,7 +16,7 @@ func configurationProblems(env *environment) (list []condition.Problem) {
 		list = append(list, condition.SettingsNotRead.Problem("Configuration reload has failed.", at))
 	}
 	_, loaded := env.reloads.last()
-	for _, text := range env.reloads.current().Ignored() {
+	for _, text := range env.currentSettings().Ignored() {
 		list = append(list, condition.SettingIgnored.Problem("Configuration: "+text+".", loaded))
 	}
 	if env.cfg.Isolated {
@@ -39,7 +39,7 @@ func lacksReceiver(c *config.Config) bool {
 func notificationProblems(env *environment, r *wiring.Rules) []condition.Problem {
 	_, loaded := env.reloads.last()
 	hasWebhooks := r.Catalog.HasWebhooks() || r.Alerts.HasSubscriptions()
-	return append(receiverProblems(env.reloads.current(), hasWebhooks, loaded), relayProblems(r.Relay, time.Now())...)
+	return append(receiverProblems(env.currentSettings(), hasWebhooks, loaded), relayProblems(r.Relay, time.Now())...)
 }
 
 // receiverProblems reports that the built-in alerts reach nobody. It omits an installation that does not use alerts at all,

@@ -35,7 +35,7 @@ func (f *apiFeature) Start(c *wiring.Core) error {
 		Reloads:          env.reloads.last,
 		Config:           func() string { return env.reportedSettings(c.DB).YAML() },
 		Flags: func() map[string]string {
-			return withRecordedRetention(env.reportedSettings(c.DB).Values(), env.reloads.current(), c.DB.Retention())
+			return withRecordedRetention(env.reportedSettings(c.DB).Values(), env.currentSettings(), c.DB.Retention())
 		},
 
 		PendingDeletes: func() (int, int) { return c.DB.Stats().Deletes, engine.MaxPendingDeletes },

@@ -86,7 +86,7 @@ func (in *instance) reload() error {
 	}
 	setLevel(&env.level, next.LogLevel)
 	in.setSettings(next)
-	env.reloads.succeeded(env.reloads.current())
+	env.reloads.succeeded(env.currentSettings())
 	env.logWarnings(next.Config)
 	env.log.Info("config reloaded")
 	if in.core != nil {

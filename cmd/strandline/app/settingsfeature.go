@@ -34,7 +34,7 @@ func (f *settingsFeature) Problems() []condition.Problem {
 
 	return slices.Concat(
 		configurationProblems(f.env),
-		tokenProblems(f.env.reloads.current().Tokens, time.Now()),
+		tokenProblems(f.env.currentSettings().Tokens, time.Now()),
 		f.env.node.problems(),
 		tierProblems(&stats.Tier),
 		backupProblems(c.DB.ObjectStatus()),

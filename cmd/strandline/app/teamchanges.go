@@ -84,7 +84,7 @@ func updateOwners(ctx context.Context, env *environment, c *wiring.Core) {
 // isTeamRemoved reports whether the settings mark a team as removed or no longer have it. Both also suspend its rules.
 func (f *frontend) isTeamRemoved(id string) bool {
 	isMarked := func(t auth.Team) bool { return t.Removed && cmp.Or(t.ID, t.Name) == id }
-	if slices.ContainsFunc(f.env.reloads.current().Teams, isMarked) {
+	if slices.ContainsFunc(f.env.currentSettings().Teams, isMarked) {
 		return true
 	}
 

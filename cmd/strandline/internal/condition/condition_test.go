@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,32 +28,34 @@ import (
 	"github.com/strandline-db/strandline/shard/model/topology/topologytest"
 )
 
-// needsNoPerson has the only conditions that may lack an alert, with the reason.
-func needsNoPerson() map[*Condition]string {
-	return map[*Condition]string{
-		Isolated:             "it is requested by a setting, and disables alerts",
-		NobodyNotified:       "its alert would reach nobody either",
-		ObjectTierTurnedOff:  "the download ends automatically",
-		RemoteWriteWithheld:  "imports are withheld by design",
-		RetentionNotSet:      "the recorded value stays in effect, so nothing changes",
-		ScrapeConfigsIgnored: "the roles of earlier releases lack the permission, and an upgrade must not page",
-		SettingIgnored:       "an unchanged prometheus.yml has such sections during a migration",
-		TargetsScrapedTwice:  "jobs can keep different series of one endpoint",
-		TeamScopesAmbiguous:  "teams can share series on purpose",
+// needsNoPerson has the only conditions that may lack an alert, with the reason. The keys are their short names.
+func needsNoPerson() map[string]string {
+	return map[string]string{
+		"Isolated":             "it is requested by a setting, and disables alerts",
+		"NobodyNotified":       "its alert would reach nobody either",
+		"ObjectTierTurnedOff":  "the download ends automatically",
+		"RemoteWriteWithheld":  "imports are withheld by design",
+		"RetentionNotSet":      "the recorded value stays in effect, so nothing changes",
+		"ScrapeConfigsIgnored": "the roles of earlier releases lack the permission, and an upgrade must not page",
+		"SettingIgnored":       "an unchanged prometheus.yml has such sections during a migration",
+		"TargetsScrapedTwice":  "jobs can keep different series of one endpoint",
+		"TeamScopesAmbiguous":  "teams can share series on purpose",
 	}
 }
 
+func shortName(c *Condition) string { return strings.TrimPrefix(c.Name(), "Strandline") }
+
 func TestOnlyIdleWorkIsPrimaryOnly(t *testing.T) {
-	reasons := map[string][]*Condition{
-		"a standby does not scrape":                         {ScrapesSkipped, ScrapeMemoryLow},
-		"a standby does not store or forward its metrics":   {MetricsMissing, DiskFillsUp, RemoteWriteMixesMetrics},
-		"a standby does not connect to Kafka":               {KafkaUnreachable, KafkaLag, KafkaRecordsSkipped, KafkaSamplesMissing},
-		"a standby accepts no writes from clients":          {SamplesRefused, SenderSilent, SenderThrottled, SeriesShared},
-		"a standby evaluates no rules and calls no webhook": {RulesSuspended, RuleResultsOutdated, WebhookBehind},
+	reasons := map[string][]string{
+		"a standby does not scrape":                         {"ScrapesSkipped", "ScrapeMemoryLow"},
+		"a standby does not store or forward its metrics":   {"MetricsMissing", "DiskFillsUp", "RemoteWriteMixesMetrics"},
+		"a standby does not connect to Kafka":               {"KafkaUnreachable", "KafkaLag", "KafkaRecordsSkipped", "KafkaSamplesMissing"},
+		"a standby accepts no writes from clients":          {"SamplesRefused", "SenderSilent", "SenderThrottled", "SeriesShared"},
+		"a standby evaluates no rules and calls no webhook": {"RulesSuspended", "RuleResultsOutdated", "WebhookBehind"},
 	}
 	justified := slices.Concat(slices.Collect(maps.Values(reasons))...)
 	for _, c := range all() {
-		require.Equal(t, slices.Contains(justified, c), c.primaryOnly, c.name)
+		require.Equal(t, slices.Contains(justified, shortName(c)), c.spec.PrimaryOnly, c.spec.Name)
 	}
 }
 
@@ -73,7 +76,7 @@ func TestMoveFailingOnAStandby(t *testing.T) {
 				began := time.Now()
 				s.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "strandline_cluster_fetched_bytes_total"},
 					func() float64 { return c.bytesPerSecond * time.Since(began).Seconds() }))
-				require.Equal(t, c.fires, len(s.firingAfter(MoveFailing.wait+time.Minute)) == 1)
+				require.Equal(t, c.fires, len(s.firingAfter(MoveFailing.spec.Wait+time.Minute)) == 1)
 			})
 		})
 	}
@@ -82,14 +85,14 @@ func TestMoveFailingOnAStandby(t *testing.T) {
 func TestDeclarationsAreComplete(t *testing.T) {
 	names := map[string]bool{}
 	for _, c := range all() {
-		require.Regexp(t, `^Strandline[A-Z]\w+$`, c.name)
-		require.False(t, names[c.name], "%s is declared twice", c.name)
-		names[c.name] = true
-		require.Contains(t, []severity{critical, warning, notice}, c.severity, c.name)
-		require.NotEmpty(t, c.summary, c.name)
-		require.NotEmpty(t, c.remedy, c.name)
-		require.False(t, c.expr != "" && c.unless != "", "the unless of %s has no effect", c.name)
-		require.False(t, c.expr == "" && c.group != localGroup, "%s must fire without storage", c.name)
+		require.Regexp(t, `^Strandline[A-Z]\w+$`, c.spec.Name)
+		require.False(t, names[c.spec.Name], "%s is declared twice", c.spec.Name)
+		names[c.spec.Name] = true
+		require.Contains(t, []Severity{Critical, Warning, Notice}, c.spec.Severity, c.spec.Name)
+		require.NotEmpty(t, c.spec.Summary, c.spec.Name)
+		require.NotEmpty(t, c.spec.Remedy, c.spec.Name)
+		require.False(t, c.spec.Expr != "" && c.spec.Unless != "", "the unless of %s has no effect", c.spec.Name)
+		require.False(t, c.spec.Expr == "" && c.spec.Group != LocalGroup, "%s must fire without storage", c.spec.Name)
 	}
 }
 
@@ -105,28 +108,28 @@ func TestConditionsReachAlertmanager(t *testing.T) {
 		}
 	}
 	for _, c := range all() {
-		if needsNoPerson()[c] != "" {
-			require.NotContains(t, alerts, c.name)
+		if needsNoPerson()[shortName(c)] != "" {
+			require.NotContains(t, alerts, c.spec.Name)
 			continue
 		}
-		require.Contains(t, alerts, c.name, "a condition that needs a person has no alert")
-		if c.expr != "" {
+		require.Contains(t, alerts, c.spec.Name, "a condition that needs a person has no alert")
+		if c.spec.Expr != "" {
 			continue
 		}
 		for _, role := range []string{"primary", "standby"} {
-			t.Run(c.name+" on a "+role, func(t *testing.T) {
+			t.Run(c.spec.Name+" on a "+role, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					s := startServer(t, role == "standby", c)
 					require.Empty(t, s.firingAfter(time.Minute))
 					s.raise(c)
-					got := s.firingAfter(c.wait + time.Minute)
-					if role == "standby" && c.primaryOnly {
+					got := s.firingAfter(c.spec.Wait + time.Minute)
+					if role == "standby" && c.spec.PrimaryOnly {
 						require.Empty(t, got)
 						return
 					}
 					require.Len(t, got, 1)
-					require.Equal(t, c.name, got[0].Get(labels.AlertName))
-					require.Equal(t, string(c.severity), got[0].Get("severity"))
+					require.Equal(t, c.spec.Name, got[0].Get(labels.AlertName))
+					require.Equal(t, string(c.spec.Severity), got[0].Get("severity"))
 					s.raise()
 					require.Empty(t, s.firingAfter(2*time.Minute))
 				})
@@ -139,7 +142,8 @@ func TestConditionsReachAlertmanager(t *testing.T) {
 func TestConditionsAreRaised(t *testing.T) {
 	var source strings.Builder
 	require.NoError(t, filepath.WalkDir("../..", func(file string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
+		isList := strings.HasPrefix(filepath.Base(file), "list_")
+		if err != nil || isList || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
 			return err
 		}
 		text, err := os.ReadFile(file)
@@ -147,8 +151,10 @@ func TestConditionsAreRaised(t *testing.T) {
 		return err
 	}))
 	for _, c := range all() {
-		if c.expr == "" && !strings.Contains(source.String(), "condition."+strings.TrimPrefix(c.name, "Strandline")) {
-			t.Errorf("nothing raises %s", c.name)
+		// staticcheck finds the unused variables in the packages of features.
+		isOfFeature := strings.Contains(source.String(), strconv.Quote(c.Name()))
+		if c.spec.Expr == "" && !isOfFeature && !strings.Contains(source.String(), "condition."+shortName(c)) {
+			t.Errorf("nothing raises %s", c.spec.Name)
 		}
 	}
 }
@@ -207,7 +213,7 @@ func TestPromotionEndsTheAlertsOfAStandby(t *testing.T) {
 		s.changed <- struct{}{}
 		got := s.firingAfter(5 * time.Minute)
 		require.Len(t, got, 1)
-		require.Equal(t, ReadOnly.name, got[0].Get(labels.AlertName))
+		require.Equal(t, ReadOnly.spec.Name, got[0].Get(labels.AlertName))
 		require.False(t, got[0].Has("side"))
 	})
 }
@@ -246,7 +252,7 @@ func startServer(t *testing.T, isStandby bool, only ...*Condition) *server {
 	groups := append(builtInGroups(t), standby...)
 	for i := range groups {
 		groups[i].Rules = slices.DeleteFunc(groups[i].Rules, func(r rules.Spec) bool {
-			return len(only) > 0 && !slices.ContainsFunc(only, func(c *Condition) bool { return c.name == r.Name })
+			return len(only) > 0 && !slices.ContainsFunc(only, func(c *Condition) bool { return c.spec.Name == r.Name })
 		})
 	}
 	standbyRules := groups[len(groups)-1].Rules

@@ -1,6 +1,8 @@
 // Package condition declares every condition that the server reports to its operator.
 //
-// Each [Condition] is declared once, in a list_*.go file, with a name, a severity and a remedy. These are derived from it:
+// Each [Condition] is declared once, with a name, a severity and a remedy. A feature with its own package declares its
+// conditions there. Those that several packages raise, or that other expressions refer to, are in the list_*.go files.
+// These are derived from a declaration:
 //
 //   - The notification. A component returns a [Problem] for as long as the condition holds. Only a Condition can create one.
 //   - The metric strandline_condition_active, unless the alert has its own expression on other metrics.
@@ -14,5 +16,5 @@
 // One cause raises alerts of one name, which Alertmanager can group. An alert about a symptom has an "unless" for each
 // cause with its own alert. Routes and silences depend on the names and labels of released alerts, so these must not change.
 //
-// The declarations are immutable once the package is initialized, and everything is safe for concurrent use.
+// The declarations are immutable once the program is initialized, and everything is safe for concurrent use.
 package condition

@@ -25,10 +25,10 @@ groups:
 
 func TestRuleFileIsCurrent(t *testing.T) {
 	text := []byte(ruleFileHeader)
-	for _, g := range []group{nodesGroup, storedGroup, localGroup} {
+	for _, g := range []Group{NodesGroup, StoredGroup, LocalGroup} {
 		text = append(text, g.header()...)
 		for _, c := range all() {
-			if c.severity != notice && c.group == g {
+			if c.spec.Severity != Notice && c.spec.Group == g {
 				text = c.appendRule(text, c.alertExpr())
 			}
 		}
@@ -40,12 +40,12 @@ func TestRuleFileIsCurrent(t *testing.T) {
 func TestManualIsCurrent(t *testing.T) {
 	const file = "../../manual/self-alerts.md"
 	sections := []struct {
-		severity severity
+		severity Severity
 		heading  string
 	}{
-		{critical, "\n## Critical alerts\n"},
-		{warning, "\n## Warnings\n"},
-		{notice, "\n## Notices\n\nThese conditions can be intended, so they have a notification and a metric, but no alert.\n"},
+		{Critical, "\n## Critical alerts\n"},
+		{Warning, "\n## Warnings\n"},
+		{Notice, "\n## Notices\n\nThese conditions can be intended, so they have a notification and a metric, but no alert.\n"},
 	}
 	old, err := os.ReadFile(file)
 	require.NoError(t, err)
@@ -53,7 +53,7 @@ func TestManualIsCurrent(t *testing.T) {
 	for _, section := range sections {
 		page += section.heading
 		for _, c := range all() {
-			if c.severity == section.severity {
+			if c.spec.Severity == section.severity {
 				page += manualEntry(t, c)
 			}
 		}
@@ -62,21 +62,21 @@ func TestManualIsCurrent(t *testing.T) {
 }
 
 func manualEntry(t *testing.T, c *Condition) string {
-	entry := fmt.Sprintf("\n### %s\n%s", c.name, plainSummary(t, c))
-	if c.wait > 0 {
-		entry += fmt.Sprintf(" Fires after %s.", model.Duration(c.wait))
+	entry := fmt.Sprintf("\n### %s\n%s", c.spec.Name, plainSummary(t, c))
+	if c.spec.Wait > 0 {
+		entry += fmt.Sprintf(" Fires after %s.", model.Duration(c.spec.Wait))
 	}
-	if c.primaryOnly {
+	if c.spec.PrimaryOnly {
 		entry += " A standby does not send it."
 	}
 	manualCommand := regexp.MustCompile("`strandline manual ([a-z-]+)`")
-	return entry + "\n\n" + manualCommand.ReplaceAllString(c.remedy, "[$1]($1.md)") + "\n"
+	return entry + "\n\n" + manualCommand.ReplaceAllString(c.spec.Remedy, "[$1]($1.md)") + "\n"
 }
 
 // plainSummary returns the summary with placeholders in capitals.
 func plainSummary(t *testing.T, c *Condition) string {
 	labels := map[string]string{}
-	for _, m := range regexp.MustCompile(`\$labels\.(\w+)`).FindAllStringSubmatch(c.summary, -1) {
+	for _, m := range regexp.MustCompile(`\$labels\.(\w+)`).FindAllStringSubmatch(c.spec.Summary, -1) {
 		labels[m[1]] = strings.ToUpper(m[1])
 	}
 	functions := template.FuncMap{
@@ -84,7 +84,7 @@ func plainSummary(t *testing.T, c *Condition) string {
 		"humanizeTimestamp":  func(string) string { return "TIME" },
 		"humanizePercentage": func(string) string { return "N%" },
 	}
-	parsed, err := template.New(c.name).Funcs(functions).Parse(`{{ $labels := . }}{{ $value := "N" }}` + c.summary)
+	parsed, err := template.New(c.spec.Name).Funcs(functions).Parse(`{{ $labels := . }}{{ $value := "N" }}` + c.spec.Summary)
 	require.NoError(t, err)
 	var b strings.Builder
 	require.NoError(t, parsed.Execute(&b, labels))

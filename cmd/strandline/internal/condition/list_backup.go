@@ -4,81 +4,81 @@ import "time"
 
 // Conditions of backups and the object store.
 var (
-	BackupFails = declare(Condition{
-		name:     "StrandlineBackupFails",
-		severity: warning,
-		expr:     `strandline_backup_last_successful == 0`,
-		summary:  "The last scheduled backup on {{ or $labels.node $labels.instance }} failed.",
-		remedy:   "The server log shows the cause. Check the backup-dir setting and the free space on its disk.",
+	BackupFails = Declare(Spec{
+		Name:     "StrandlineBackupFails",
+		Severity: Warning,
+		Expr:     `strandline_backup_last_successful == 0`,
+		Summary:  "The last scheduled backup on {{ or $labels.node $labels.instance }} failed.",
+		Remedy:   "The server log shows the cause. Check the backup-dir setting and the free space on its disk.",
 	})
 
-	BackupBehind = declare(Condition{
-		name:     "StrandlineBackupBehind",
-		severity: critical,
-		expr:     `strandline_backup_recovery_point_age_seconds > 300`,
-		wait:     5 * time.Minute,
-		summary:  "A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ or $labels.node $labels.instance }}.",
-		remedy:   "The web UI and the server log show the cause. If strandline_backup_restorable is 0 and there is no error, the first backup is still being uploaded.",
+	BackupBehind = Declare(Spec{
+		Name:     "StrandlineBackupBehind",
+		Severity: Critical,
+		Expr:     `strandline_backup_recovery_point_age_seconds > 300`,
+		Wait:     5 * time.Minute,
+		Summary:  "A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ or $labels.node $labels.instance }}.",
+		Remedy:   "The web UI and the server log show the cause. If strandline_backup_restorable is 0 and there is no error, the first backup is still being uploaded.",
 	})
 
-	UploadsFail = declare(Condition{
-		name:     "StrandlineUploadsFail",
-		severity: warning,
-		expr: `strandline_object_store_failing == 1
+	UploadsFail = Declare(Spec{
+		Name:     "StrandlineUploadsFail",
+		Severity: Warning,
+		Expr: `strandline_object_store_failing == 1
 			unless on (instance, node) (strandline_backup_recovery_point_age_seconds > 300 or strandline_object_tier_failing == 1)`,
-		wait:    15 * time.Minute,
-		summary: "Uploads from {{ or $labels.node $labels.instance }} to the object store are failing.",
-		remedy:  "The server log shows the error. Run `strandline check config --test-object-store FILE` on that node to test its access.",
+		Wait:    15 * time.Minute,
+		Summary: "Uploads from {{ or $labels.node $labels.instance }} to the object store are failing.",
+		Remedy:  "The server log shows the error. Run `strandline check config --test-object-store FILE` on that node to test its access.",
 	})
 
-	ObjectTierFails = declare(Condition{
-		name:     "StrandlineObjectTierFails",
-		severity: warning,
-		expr: `strandline_object_tier_failing == 1
+	ObjectTierFails = Declare(Spec{
+		Name:     "StrandlineObjectTierFails",
+		Severity: Warning,
+		Expr: `strandline_object_tier_failing == 1
 			unless on (instance, node) (strandline_backup_recovery_point_age_seconds > 300 and strandline_object_store_failing == 1)`,
-		wait:    30 * time.Minute,
-		summary: "The object-store tier on {{ or $labels.node $labels.instance }} cannot move or find blocks.",
-		remedy:  "The web UI and the server log show the error. Old blocks stay on the local disk, and queries that need a missing object fail.",
+		Wait:    30 * time.Minute,
+		Summary: "The object-store tier on {{ or $labels.node $labels.instance }} cannot move or find blocks.",
+		Remedy:  "The web UI and the server log show the error. Old blocks stay on the local disk, and queries that need a missing object fail.",
 	})
 
-	ObjectCleanupFails = declare(Condition{
-		name:     "StrandlineObjectCleanupFails",
-		severity: warning,
-		expr: `strandline_object_store_gc_failing == 1
+	ObjectCleanupFails = Declare(Spec{
+		Name:     "StrandlineObjectCleanupFails",
+		Severity: Warning,
+		Expr: `strandline_object_store_gc_failing == 1
 			unless on (instance, node) strandline_object_store_failing == 1`,
-		summary: "Garbage collection in the object store failed on {{ or $labels.node $labels.instance }}.",
-		remedy:  "Unused objects stay in the bucket until a daily run succeeds. The web UI and the server log show the error.",
+		Summary: "Garbage collection in the object store failed on {{ or $labels.node $labels.instance }}.",
+		Remedy:  "Unused objects stay in the bucket until a daily run succeeds. The web UI and the server log show the error.",
 	})
 
-	StoreIDChanged = declare(Condition{
-		name:     "StrandlineStoreIDChanged",
-		severity: warning,
-		group:    storedGroup,
-		expr:     `max without (instance, node) (strandline_object_store_id_changed) == 1`,
-		summary:  "Strandline has switched to a new store ID in the object store.",
-		remedy:   "A copy of the data directory may be using the same prefix. The server log shows the reason; see `strandline manual backup`. The alert resolves after 24 hours.",
+	StoreIDChanged = Declare(Spec{
+		Name:     "StrandlineStoreIDChanged",
+		Severity: Warning,
+		Group:    StoredGroup,
+		Expr:     `max without (instance, node) (strandline_object_store_id_changed) == 1`,
+		Summary:  "Strandline has switched to a new store ID in the object store.",
+		Remedy:   "A copy of the data directory may be using the same prefix. The server log shows the reason; see `strandline manual backup`. The alert resolves after 24 hours.",
 	})
 
-	ObjectDeletionPending = declare(Condition{
-		name:     "StrandlineObjectDeletionPending",
-		severity: warning,
-		group:    storedGroup,
-		expr:     `max without (instance, node) (strandline_object_store_gc_unusual_deletion) == 1`,
-		summary:  "An unusually large part of the object-store tier or of the backups will be deleted.",
-		remedy:   "The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with POST /api/v1/admin/object_store/release.",
+	ObjectDeletionPending = Declare(Spec{
+		Name:     "StrandlineObjectDeletionPending",
+		Severity: Warning,
+		Group:    StoredGroup,
+		Expr:     `max without (instance, node) (strandline_object_store_gc_unusual_deletion) == 1`,
+		Summary:  "An unusually large part of the object-store tier or of the backups will be deleted.",
+		Remedy:   "The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with POST /api/v1/admin/object_store/release.",
 	})
 
-	ObjectsReplaced = declare(Condition{
-		name:     "StrandlineObjectsReplaced",
-		severity: warning,
-		summary:  "The object-store tier on {{ or $labels.node $labels.instance }} has replaced missing objects with those of another copy of the data directory.",
-		remedy:   "The server log lists the objects, which include the writes and deletes of that copy. Unless this server was restored from a disk snapshot, stop the other copy. The alert resolves after the next restart.",
+	ObjectsReplaced = Declare(Spec{
+		Name:     "StrandlineObjectsReplaced",
+		Severity: Warning,
+		Summary:  "The object-store tier on {{ or $labels.node $labels.instance }} has replaced missing objects with those of another copy of the data directory.",
+		Remedy:   "The server log lists the objects, which include the writes and deletes of that copy. Unless this server was restored from a disk snapshot, stop the other copy. The alert resolves after the next restart.",
 	})
 
-	ObjectTierTurnedOff = declare(Condition{
-		name:     "StrandlineObjectTierTurnedOff",
-		severity: notice,
-		summary:  "The object-store tier is turned off, but some blocks are still stored only in the bucket.",
-		remedy:   "Keep the bucket until all nodes have downloaded their blocks.",
+	ObjectTierTurnedOff = Declare(Spec{
+		Name:     "StrandlineObjectTierTurnedOff",
+		Severity: Notice,
+		Summary:  "The object-store tier is turned off, but some blocks are still stored only in the bucket.",
+		Remedy:   "Keep the bucket until all nodes have downloaded their blocks.",
 	})
 )

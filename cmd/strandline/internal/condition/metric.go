@@ -11,9 +11,9 @@ const (
 	metricLabel = "condition"
 )
 
-// active returns an expression that has a series for each node on which the condition holds. It requires an empty expr.
+// active returns an expression that has a series for each node on which the condition holds. It requires an empty Expr.
 func (c *Condition) active() string {
-	return fmt.Sprintf("%s{%s=%q} == 1", metricName, metricLabel, c.name)
+	return fmt.Sprintf("%s{%s=%q} == 1", metricName, metricLabel, c.spec.Name)
 }
 
 // collector exports the conditions that have no other metric.
@@ -38,8 +38,8 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 		values[p.condition] = 1
 	}
 	for _, c := range declared {
-		if c.expr == "" {
-			ch <- prometheus.MustNewConstMetric(m.desc, prometheus.GaugeValue, values[c], c.name)
+		if c.spec.Expr == "" {
+			ch <- prometheus.MustNewConstMetric(m.desc, prometheus.GaugeValue, values[c], c.spec.Name)
 		}
 	}
 }

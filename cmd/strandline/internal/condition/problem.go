@@ -20,7 +20,7 @@ func (c *Condition) Problem(text string, since time.Time) Problem {
 
 // WithRemedy returns an occurrence whose text is followed by the remedy of the condition.
 func (c *Condition) WithRemedy(text string, since time.Time) Problem {
-	return c.Problem(text+" "+c.remedy, since)
+	return c.Problem(text+" "+c.spec.Remedy, since)
 }
 
 // From returns an occurrence for each notification of a package in server, which cannot import this one.

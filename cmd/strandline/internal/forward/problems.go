@@ -19,6 +19,14 @@ const (
 	reportedGap = 24 * time.Hour
 )
 
+var destinationIncomplete = condition.Declare(condition.Spec{
+	Name:     "StrandlineRemoteWriteIncomplete",
+	Severity: condition.Warning,
+	Scope:    condition.PerPair,
+	Summary:  "A remote write destination lacks samples that will not be sent automatically.",
+	Remedy:   "The notifications in the web UI show the destination and the period. Run `strandline resend` if the samples still exist. The alert resolves after 24 hours at the latest.",
+})
+
 // ownMetricsProblem is reported because two servers that listen on the same address have the same labels.
 const ownMetricsProblem = `this server's own metrics are forwarded to another Strandline server as job="strandline", where they mix with its own ` +
 	"and disturb its alerts; change their job with write_relabel_configs, or see `strandline manual standby`"
@@ -61,7 +69,7 @@ func lossCondition(destination string, wereRejected bool) *condition.Condition {
 	case wereRejected:
 		return condition.RemoteWriteRejected
 	}
-	return condition.RemoteWriteIncomplete
+	return destinationIncomplete
 }
 
 // isTooLate reports whether Prometheus, Mimir or Thanos has rejected samples because it already has newer ones.
