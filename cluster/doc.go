@@ -87,7 +87,7 @@
 //  3. Goroutines block only on channels and timers, never on a mutex whose holder is blocked. That
 //     would stop the clock in tests that use virtual time.
 //  4. Entries and snapshots reach a shard only through engine.Replica, which also updates the WAL and the continuous
-//     backup. Other operations, such as flushes and offers, use the shard.Shard directly.
+//     backup. Other operations, such as flushes and offers, use engine.LocalShard.
 //
 // All exported methods are safe for concurrent use.
 package cluster

@@ -23,7 +23,7 @@ type shardMachine struct {
 	storage *storage
 	id      uint64
 	r       *engine.Replica
-	s       *shard.Shard
+	s       engine.LocalShard
 }
 
 func (m *shardMachine) apply(index uint64, data []byte) (any, error) { return m.r.Apply(index, data) }

@@ -14,7 +14,6 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -123,5 +122,5 @@ func (g *group) answerOffer(ctx context.Context, data []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return g.node.offers.lend(g.id, upTo, (*shard.Shard).OfferSound)
+	return g.node.offers.lend(g.id, upTo, engine.LocalShard.OfferSound)
 }

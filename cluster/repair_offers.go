@@ -54,7 +54,7 @@ func (o *offers) extend(shard uint64) {
 
 // lend lends what is durable here of a shard, if that has come to the entry least. It returns the
 // number of the offer, the entry that it has come to, and the engine's offer, which make makes.
-func (o *offers) lend(shard, least uint64, make func(*shard.Shard, context.Context) (*shard.Offer, error)) ([]byte, error) {
+func (o *offers) lend(shard, least uint64, make func(engine.LocalShard, context.Context) (*shard.Offer, error)) ([]byte, error) {
 	if shard >= uint64(o.replicas.Len()) {
 		return nil, rpc.ErrMessage
 	}

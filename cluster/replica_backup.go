@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -83,7 +84,7 @@ func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, groupID uint64, da
 		if err := g.flush(ctx); err != nil {
 			return nil, err
 		}
-		b, err := n.offers.lend(groupID, least, (*shard.Shard).Offer)
+		b, err := n.offers.lend(groupID, least, engine.LocalShard.Offer)
 		if err == nil && !n.shards.Holds(int(groupID)) { // it may have been wiped meanwhile
 			err = wire.ErrNoReplica
 		}

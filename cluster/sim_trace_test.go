@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -187,7 +188,7 @@ func (m *tappedMachine) restore(ctx context.Context, at shard.Mark, data []byte)
 }
 
 // blocks reads the files of a shard's blocks.
-func (p *runTap) blocks(shard uint64, r *shard.Shard) (files [][]byte, err error) {
+func (p *runTap) blocks(shard uint64, r engine.LocalShard) (files [][]byte, err error) {
 	for _, b := range r.Manifest().Blocks {
 		content, err := vfs.ReadFile(p.fs, path.Join("data", "shards", fmt.Sprintf("%03d", shard), b.Name))
 		if err != nil {
@@ -200,7 +201,7 @@ func (p *runTap) blocks(shard uint64, r *shard.Shard) (files [][]byte, err error
 
 // found notes an installed shard that a node starts with: of an install that a crash has
 // cut short there is no other event.
-func (p *runTap) found(i int, r *shard.Shard) error {
+func (p *runTap) found(i int, r engine.LocalShard) error {
 	o, err := r.Offer(context.Background())
 	if err != nil {
 		return err

@@ -31,13 +31,14 @@ type Committer interface {
 	ChangeRecords(ctx context.Context, c *model.RecordChange) error
 	// Flush writes the head of the local replica to blocks and truncates its log. Only DB.flushShard calls it.
 	Flush(ctx context.Context, shard int) error
-	// RequireLevel returns nil once every current and future reader of the log supports a feature level. It must succeed
-	// before an operation of that level is proposed, and later calls are cheap. Until then, it fails like Commit,
-	// and names the node that lacks support.
+	// RequireLevel returns nil once every current and future reader of the log supports a feature level. Above LevelFloor, it
+	// must succeed before an operation of that level is proposed, and later calls are cheap. Until then, it fails like
+	// Commit, and names the node that lacks support. It ends the hold that permits a rollback, so only a person's request
+	// or setting may call it. Other work uses requireLevelUnlessHeld.
 	RequireLevel(ctx context.Context, level int) error
 
 	// Identity returns the ID of the cluster or standalone data directory that owns the objects in the object store,
-	// and this node's unique name in it. The backup and the tier call it. It does not block.
+	// and this node's unique name in it. The ID is empty until the cluster has formed. The backup and the tier call it. It does not block.
 	Identity() (owner, node string)
 	// Ready returns an error while this node is starting or one of its replicas is behind. The continuous backup calls
 	// it, because such a replica only appears to be idle.
@@ -70,17 +71,19 @@ type Committer interface {
 //
 // Cluster only.
 type Peers interface {
-	// ConfirmedLevel returns the highest feature level to which every member is known to have raised its data directory.
+	// ConfirmedLevel returns the highest feature level to which every member is known to have raised its data directory, or
+	// 0 until this node knows the members. Work that would write a newer encoding calls it.
 	ConfirmedLevel() int
 	// LevelHold combines the holds of all members, or returns nil if there is none. If a member is unreachable, it
-	// returns an error together with the hold of the others.
+	// returns an error together with the hold of the others. The work that could raise the level, and its status, call it.
 	LevelHold(ctx context.Context) (*LevelHold, error)
 
 	// RetentionReports waits until this node has applied all committed changes of records, and if shards is true, of its
 	// replicas too, so that an outdated policy deletes nothing. It then returns the current Replicas.RetentionReport
-	// of every other member by name, or nil for a member that does not respond.
+	// of every other member by name, or nil for a member that does not respond. Retention calls it before it deletes.
 	RetentionReports(ctx context.Context, shards bool) (map[string]*RetentionReport, error)
 	// SizeCutoffs returns Replicas.SizeCutoff of every other member by name, or nil for a member that does not report it.
+	// Retention calls it, so that all replicas delete the same samples for retention-bytes.
 	SizeCutoffs(ctx context.Context, limit int64) map[string]*int64
 
 	// ObjectUses returns Replicas.ObjectUses of all members, including this one. It fails unless every member that can

@@ -67,7 +67,7 @@ type DB struct {
 	early           *early       // nil unless opened by Start
 	earlyLog        *earlyLog    // nil unless opened by Start on a standalone node
 	loaded          atomic.Bool  // the shards have been loaded
-	committer       Committer    // nil until startCommitter, which precedes all background work and calls
+	committer       Committer    // nil until startCommitter, which precedes all background work but not the calls of Replicas
 	applying        sync.RWMutex // held for reading while the local log applies a batch
 	appenders       appenders
 	limiter         *limiter.Limiter

@@ -38,9 +38,18 @@ func (r *Replicas) Log() *wal.Log { return r.db.log }
 // Len returns the number of shards, which a split increases.
 func (r *Replicas) Len() int { return len(r.db.shards()) }
 
-// Shard returns the data of the local replica of shard i. The caller must not use a method that Replica also has,
-// such as Apply or Install, because that would bypass the WAL, the continuous backup or the disk limits.
-func (r *Replicas) Shard(i int) *shard.Shard { return r.db.shards()[i] }
+// LocalShard is the data of a local replica.
+//
+// Cluster only.
+type LocalShard struct {
+	*shard.Shard
+	// These hide the methods that Replica also has, because calling them on the shard would bypass the WAL, the
+	// continuous backup or the disk limits.
+	Apply, Install, Repair, Hash struct{}
+}
+
+// Shard returns the data of the local replica of shard i.
+func (r *Replicas) Shard(i int) LocalShard { return LocalShard{Shard: r.db.shards()[i]} }
 
 // Replica returns the operations on shard i that also involve the engine.
 func (r *Replicas) Replica(i int) *Replica {

@@ -15,7 +15,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// downsampleVersion identifies the grid and the selection of samples; see rollup.Downsample.
+// downsampleVersion identifies the grid and the selection of samples; see rollup.Downsample. Versions 1 and 2 are
+// only read from older logs, because they permanently bias irregular series.
 const (
 	downsampleVersion         = 1
 	downsampleVersionKeepLate = 2 // version 1 with Downsampling.KeepLate

@@ -9,10 +9,9 @@ import (
 	"path"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
-
-	"github.com/strandline-db/strandline/engine/internal/bucket"
 )
 
 // The WAL has no times. A file preserves those of the unshipped entries across a restart, so that a restore
@@ -154,6 +153,7 @@ func (l *Shipper) syncClock(ctx context.Context) {
 func (l *Shipper) interval(stream int, now int64) interval {
 	var staleness time.Duration
 	if l.env.Replicated {
+		// Replicas already apply entries while the engine opens, when it has no Committer to ask.
 		if !l.started.Load() {
 			return interval{latest: now}
 		}

@@ -60,6 +60,7 @@ func TestNext(t *testing.T) {
 		shards                  int
 		plan                    string
 		leads, passive, pending bool
+		replicated              bool
 		want                    [][2]int
 	}{
 		"no plan":    {shards: 2, leads: true},
@@ -67,9 +68,13 @@ func TestNext(t *testing.T) {
 		"follower":   {shards: 2, plan: plan, pending: true},
 		"passive":    {shards: 2, plan: plan, leads: true, passive: true},
 		"lost split": {shards: 3, leads: true, passive: true, pending: true, want: [][2]int{{0, 3}}},
+
+		"lost split in a tool on a cluster node": {shards: 3, leads: true, passive: true, replicated: true},
 	} {
 		n := &fakeNode{plan: []byte(c.plan), leads: c.leads}
-		pending, err := newSplitter(t, n, c.shards, c.passive).Next(t.Context())
+		s := newSplitter(t, n, c.shards, c.passive)
+		s.env.Replicated = c.replicated
+		pending, err := s.Next(t.Context())
 		require.NoError(t, err, name)
 		require.Equal(t, c.pending, pending, name)
 		require.Equal(t, c.want, n.proposed, name)
