@@ -18,6 +18,8 @@ import (
 // markReporter fails every selection with an error that states whether it is for a rule.
 type markReporter struct{ model.Reader }
 
+func (markReporter) Placement() model.Placement { return model.Placement{} }
+
 func (markReporter) SelectStreams(ctx context.Context, _ []*model.SelectRequest, _ model.StreamOptions) ([]*model.Stream, error) {
 	return nil, fmt.Errorf("rule: %t", rpc.IsRule(ctx))
 }
