@@ -25,6 +25,7 @@ type Store struct {
 
 type memSeries struct {
 	lbls      labels.Labels
+	key       []byte
 	floats    map[int64]float
 	hists     map[int64]model.HistogramSample
 	exemplars []model.Exemplar
@@ -78,7 +79,7 @@ func (s *Store) append(b *model.Batch) (res model.AppendResult, wakes []func()) 
 		}
 		m := s.mu.series[string(key)]
 		if m == nil {
-			m = &memSeries{lbls: model.KeyLabels(key), floats: map[int64]float{}, hists: map[int64]model.HistogramSample{}}
+			m = &memSeries{lbls: model.KeyLabels(key), key: slices.Clone(key), floats: map[int64]float{}, hists: map[int64]model.HistogramSample{}}
 			s.mu.series[string(key)] = m
 		}
 		m.add(b, bs)
@@ -131,8 +132,7 @@ func (s *Store) match(ctx context.Context, req *model.SelectRequest) ([]model.Se
 	var out []model.Series
 	for _, m := range s.mu.series {
 		if matches(m.lbls, req.Matchers) && m.has(req) {
-			samples := &selected{s: s, m: m, req: *req}
-			out = append(out, model.NewSeries(m.lbls, samples.read))
+			out = append(out, &selected{s: s, m: m, req: *req})
 		}
 	}
 	if err := req.Allows(len(out)); err != nil {
@@ -273,8 +273,23 @@ type selected struct {
 	req model.SelectRequest
 }
 
-// read implements model.Series.Read.
-func (s *selected) read(dst *model.Columns) error {
+// Labels implements model.Series.
+func (s *selected) Labels() labels.Labels { return s.m.lbls }
+
+// Key implements model.Series.
+func (s *selected) Key() []byte { return s.m.key }
+
+// KeyCursor implements model.Series.
+func (s *selected) KeyCursor() model.KeyCursor { return model.NewKeyCursor(s.m.key) }
+
+// Fingerprint implements model.Series.
+func (s *selected) Fingerprint() uint64 { return model.Fingerprint(s.m.key) }
+
+// ReadWindows implements model.Series.
+func (s *selected) ReadWindows(dst *model.Columns, _ *model.Windows) error { return s.Read(dst) }
+
+// Read implements model.Series.
+func (s *selected) Read(dst *model.Columns) error {
 	s.s.mu.Lock()
 	defer s.s.mu.Unlock()
 	for t := range s.m.floats {

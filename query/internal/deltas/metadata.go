@@ -59,14 +59,16 @@ type senders struct {
 	deltas, untyped, unrecorded bool
 }
 
+// metadataContext replaces the context of the query, which would add a scope check and require a quorum. With it, a lookup
+// reads the node's own copy from memory, which fails only if reading samples fails too. It is unrestricted, because a query
+// can read the series of several teams and tenants.
+var metadataContext = scope.Unrestricted(context.Background())
+
 func sendersOf(r model.Reader, name string) (s senders) {
 	if name == "" {
 		return s
 	}
-	// The context of the query would add a scope check and require a quorum. Without it, this reads the
-	// node's own copy from memory, which fails only if reading samples fails too. It has the entries of all
-	// teams and tenants, because a query can read the series of several.
-	entries, err := r.Metadata(scope.Unrestricted(context.Background()), temporality.DeltaKey(name))
+	entries, err := r.Metadata(metadataContext, temporality.DeltaKey(name))
 	if err != nil {
 		return s
 	}
