@@ -195,7 +195,8 @@ func TestSelectLimitKeepsPairs(t *testing.T) {
 	first, all := 0, 0
 	err = streams[0].Each(t.Context(), req, func(list []model.Series) {
 		for _, s := range list {
-			if all++; s.Labels().Get("id") < fmt.Sprintf("%04d", limit) {
+			all++
+			if s.Labels().Get("id") < fmt.Sprintf("%04d", limit) {
 				first++
 			}
 		}

@@ -235,16 +235,20 @@ func truncate(ctx context.Context, s *model.Stream, limit int, without string) e
 		}
 		seen := map[string]bool{}
 		for _, x := range list {
-			if all = append(all, x); s.Labelled {
+			all = append(all, x)
+			if s.Labelled {
 				seen[string(model.AppendKeyWithout(nil, x.Key(), without))] = true
 			}
 		}
-		if distinct += len(seen); !s.Labelled {
-			all, distinct = all[:min(len(all), limit)], len(all)
+		distinct += len(seen)
+		if !s.Labelled {
+			distinct = len(all)
+			all = all[:min(len(all), limit)]
 		}
 	}
 	first := inOrder(all, model.Order(all))
-	s.Pieces, s.Piece = 1, func(context.Context, int) ([]model.Series, error) { return first, nil }
+	s.Pieces = 1
+	s.Piece = func(context.Context, int) ([]model.Series, error) { return first, nil }
 	return nil
 }
 

@@ -179,7 +179,8 @@ type coming struct {
 }
 
 func (c *coming) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, opts model.StreamOptions) ([]*model.Stream, error) {
-	if c.looks--; c.looks < 0 && c.b != nil {
+	c.looks--
+	if c.looks < 0 && c.b != nil {
 		if _, err := c.Append(ctx, c.b); err != nil {
 			return nil, err
 		}

@@ -199,7 +199,9 @@ func TestIterator(t *testing.T) {
 		for _, ts := range rapid.SliceOfDistinct(rapid.Int64Range(-50, 50), rapid.ID[int64]).Draw(t, "times") {
 			switch kind := rapid.SampledFrom([]chunkenc.ValueType{chunkenc.ValFloat, chunkenc.ValHistogram, chunkenc.ValFloatHistogram}).Draw(t, "kind"); kind {
 			case chunkenc.ValFloat:
-				b.T, b.V, b.ST = append(b.T, ts), append(b.V, float64(ts)), append(b.ST, ts-7)
+				b.T = append(b.T, ts)
+				b.V = append(b.V, float64(ts))
+				b.ST = append(b.ST, ts-7)
 				kinds[ts] = kind
 			case chunkenc.ValHistogram:
 				b.Hist = append(b.Hist, model.HistogramSample{T: ts, ST: ts - 7, H: &histogram.Histogram{Sum: float64(ts)}})

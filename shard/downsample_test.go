@@ -458,7 +458,9 @@ func TestEstimatesAreCharged(t *testing.T) {
 	w.now += 40 * halfHour
 	b := &model.Batch{Series: []model.BatchSeries{{Key: senderKey("a"), To: n}}}
 	for i := range int64(n) {
-		b.T, b.V, b.ST = append(b.T, start+i*1000), append(b.V, float64(i)), append(b.ST, 0)
+		b.T = append(b.T, start+i*1000)
+		b.V = append(b.V, float64(i))
+		b.ST = append(b.ST, 0)
 	}
 	w.apply(w.encode(b), w.downsample(Cutoffs{{T: start + n*1000}}, ""))
 	w.settle(r)

@@ -67,7 +67,8 @@ type streamCursor struct {
 
 func (u *streamUnion) piece(ctx context.Context, i int) ([]Series, error) {
 	if u.cursors == nil || i < u.pieces-1 {
-		u.cursors, u.pieces = make([]streamCursor, len(u.streams)), 0
+		u.cursors = make([]streamCursor, len(u.streams))
+		u.pieces = 0
 	}
 	for ; u.pieces <= i; u.pieces++ {
 		first, err := u.load(ctx)
@@ -83,7 +84,9 @@ func (u *streamUnion) piece(ctx context.Context, i int) ([]Series, error) {
 			} else {
 				part.Series, later = u.split(c.rest, first.end)
 			}
-			parts[k], c.rest, c.loaded = part, later, c != first
+			parts[k] = part
+			c.rest = later
+			c.loaded = c != first
 		}
 		u.last = MergeSelections(parts).Series
 	}
