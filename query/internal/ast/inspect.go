@@ -61,3 +61,19 @@ func Is[T parser.Node](node parser.Node) bool {
 
 // HasSelector reports whether an expression has a series selector.
 func HasSelector(expr parser.Expr) bool { return Contains(expr, Is[*parser.VectorSelector]) }
+
+// TypeOf returns the type of an expression, like its Type method. That visits the whole chain of operators in a+b+c, whereas
+// TypeOf stops at the first one with a vector matching, which the parser sets only between two vectors.
+func TypeOf(expr parser.Expr) parser.ValueType {
+	switch e := expr.(type) {
+	case *parser.ParenExpr:
+		return TypeOf(e.Expr)
+	case *parser.BinaryExpr:
+		// The right operand is tested first, because long chains usually grow to the left.
+		if e.VectorMatching == nil && TypeOf(e.RHS) == parser.ValueTypeScalar && TypeOf(e.LHS) == parser.ValueTypeScalar {
+			return parser.ValueTypeScalar
+		}
+		return parser.ValueTypeVector
+	}
+	return expr.Type()
+}

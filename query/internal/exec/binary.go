@@ -5,6 +5,8 @@ import (
 	"math"
 
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query/internal/ast"
 )
 
 func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid, use usage) (node, error) {
@@ -21,7 +23,7 @@ func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid, use usage) (node
 		return ev.setOperation(e, left, right), nil
 	}
 	op := operators[e.Op]
-	if trims(e.Op) && e.LHS.Type() == parser.ValueTypeVector {
+	if trims(e.Op) && ast.TypeOf(e.LHS) == parser.ValueTypeVector {
 		left = &mapped{from: left, fn: func(s *series) error {
 			if s.hists == nil {
 				return &fallbackError{expr: e, reason: "the operator " + e.Op.String() + " on floats"}
@@ -31,7 +33,7 @@ func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid, use usage) (node
 	} else if op == nil {
 		return nil, unsupported("the operator " + e.Op.String())
 	}
-	scalarLeft, scalarRight := e.LHS.Type() == parser.ValueTypeScalar, e.RHS.Type() == parser.ValueTypeScalar
+	scalarLeft, scalarRight := ast.TypeOf(e.LHS) == parser.ValueTypeScalar, ast.TypeOf(e.RHS) == parser.ValueTypeScalar
 	switch {
 	case scalarLeft && scalarRight:
 		return ev.scalars(left, right, op, e.Op.IsComparisonOperator(), g), nil

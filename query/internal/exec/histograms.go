@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/ast"
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -99,7 +100,7 @@ func (s *series) histogramPoints(g grid) []promql.HPoint {
 
 // floatsOnly returns a node that falls back if n, the node of expr, returns native histograms.
 func floatsOnly(n node, expr parser.Expr) node {
-	if expr.Type() != parser.ValueTypeVector {
+	if ast.TypeOf(expr) != parser.ValueTypeVector {
 		return n
 	}
 	return &mapped{from: n, fn: func(s *series) error {

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/ast"
 	"github.com/strandline-db/strandline/query/internal/functions"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -65,9 +66,15 @@ func (ev *evaluation) planNarrowing(e *parser.BinaryExpr) (n narrowing) {
 	return n
 }
 
+// maxOriginDepth limits the operations through which originOf follows an operand. Each join in a chain such as a+b+c
+// follows the chain below it, so the cost would otherwise grow faster than the query.
+const maxOriginDepth = 32
+
 // originOf follows an operand down to its selector. It returns the zero value if it cannot.
 func (ev *evaluation) originOf(expr parser.Expr, o origin) origin {
-	for o.skippable = true; expr != nil; expr = o.descend(expr) {
+	o.skippable = true
+	for depth := 0; expr != nil && depth < maxOriginDepth; expr = o.descend(expr) {
+		depth++
 		if _, is := ev.fallbacks[expr]; is {
 			break
 		}
@@ -140,12 +147,14 @@ func (o *origin) descendAggregate(e *parser.AggregateExpr) parser.Expr {
 	return e.Expr
 }
 
+// descendBinary is descend for an operator.
 func (o *origin) descendBinary(e *parser.BinaryExpr) parser.Expr {
-	switch m := e.VectorMatching; {
-	case e.LHS.Type() == parser.ValueTypeScalar:
+	m := e.VectorMatching
+	switch {
+	case ast.TypeOf(e.LHS) == parser.ValueTypeScalar:
 		o.dropsName = o.dropsName || !filters(e)
 		return e.RHS
-	case e.RHS.Type() == parser.ValueTypeScalar:
+	case ast.TypeOf(e.RHS) == parser.ValueTypeScalar:
 		o.dropsName = o.dropsName || !filters(e)
 		return e.LHS
 	case e.Op == parser.LAND, e.Op == parser.LUNLESS:
@@ -153,8 +162,10 @@ func (o *origin) descendBinary(e *parser.BinaryExpr) parser.Expr {
 	case e.Op == parser.LOR || slices.ContainsFunc(m.Include, o.signature.selects):
 		return nil
 	}
-	o.signature, o.skippable = o.signature.intersect(resultLabels(e)), false // the nested join can fail
-	if e.VectorMatching.Card == parser.CardOneToMany {
+
+	o.signature = o.signature.intersect(resultLabels(e))
+	o.skippable = false // The nested join can fail.
+	if m.Card == parser.CardOneToMany {
 		return e.RHS
 	}
 	return e.LHS

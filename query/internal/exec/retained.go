@@ -126,7 +126,7 @@ func (ev *evaluation) retainedBytes(vs *parser.VectorSelector) (size int, by *gr
 			}
 			retains = e.Op == parser.QUANTILE
 		case *parser.BinaryExpr:
-			if m := e.VectorMatching; e.LHS.Type() == parser.ValueTypeVector && e.RHS.Type() == parser.ValueTypeVector {
+			if m := e.VectorMatching; ast.TypeOf(e.LHS) == parser.ValueTypeVector && ast.TypeOf(e.RHS) == parser.ValueTypeVector {
 				retains = !e.Op.IsSetOperator() && (m.Card == parser.CardOneToMany) == (child == e.LHS)
 			} else if passes = !filters(e); !passes && unchanged {
 				keep = constantFilter(e)

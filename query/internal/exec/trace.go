@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/ast"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -122,7 +123,7 @@ func (t *Tracer) Excerpt(expr parser.Expr) string {
 func (ev *evaluation) buildMeasured(expr parser.Expr, g grid, use usage) (node, error) {
 	t := ev.q.Tracer
 	outer, pulls, known := t.at, t.pulls, len(ev.selectors)
-	m := &measured{t: t, part: &Trace{Name: partName(t.Excerpt(expr))}, outer: pulls, scalar: expr.Type() == parser.ValueTypeScalar}
+	m := &measured{t: t, part: &Trace{Name: partName(t.Excerpt(expr))}, outer: pulls, scalar: ast.TypeOf(expr) == parser.ValueTypeScalar}
 	if why, is := ev.fallbacks[expr]; is {
 		m.part.Engine, m.part.Note = "prometheus", why
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/ast"
 	"github.com/strandline-db/strandline/query/internal/functions"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -102,12 +103,12 @@ func isCopied(path []ancestor) bool {
 }
 
 func sideOf(parent, child parser.Node) int {
-	if e, ok := child.(parser.Expr); !ok || e.Type() != parser.ValueTypeVector && e.Type() != parser.ValueTypeMatrix {
+	if e, ok := child.(parser.Expr); !ok || ast.TypeOf(e) != parser.ValueTypeVector && ast.TypeOf(e) != parser.ValueTypeMatrix {
 		return -1
 	}
 	switch p := parent.(type) {
 	case *parser.BinaryExpr:
-		if p.VectorMatching != nil && child == parser.Node(p.RHS) && p.LHS.Type() == parser.ValueTypeVector {
+		if p.VectorMatching != nil && child == parser.Node(p.RHS) && ast.TypeOf(p.LHS) == parser.ValueTypeVector {
 			return 1
 		}
 	case *parser.Call:

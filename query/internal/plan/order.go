@@ -108,7 +108,7 @@ func orderOfCall(n *parser.Call) order {
 }
 
 func orderOfOperator(n *parser.BinaryExpr) order {
-	scalarLeft, scalarRight := n.LHS.Type() == parser.ValueTypeScalar, n.RHS.Type() == parser.ValueTypeScalar
+	scalarLeft, scalarRight := ast.TypeOf(n.LHS) == parser.ValueTypeScalar, ast.TypeOf(n.RHS) == parser.ValueTypeScalar
 	filters := n.Op.IsComparisonOperator() && !n.ReturnBool
 	switch m := n.VectorMatching; {
 	case scalarLeft && scalarRight:

@@ -99,7 +99,7 @@ func (s *PerSeries) checkCall(call *parser.Call) bool {
 // the order of the result. With "or" and fill modifiers, a node would need to know what the others lack.
 // One-to-one matching has no large side: narrowing skips all series that the other side lacks.
 func (s *PerSeries) checkJoin(n *parser.BinaryExpr) bool {
-	if !s.mayJoin || len(s.Joins) == partial.MaxOperands || n.LHS.Type() != parser.ValueTypeVector || n.RHS.Type() != parser.ValueTypeVector {
+	if !s.mayJoin || len(s.Joins) == partial.MaxOperands || ast.TypeOf(n.LHS) != parser.ValueTypeVector || ast.TypeOf(n.RHS) != parser.ValueTypeVector {
 		return false
 	}
 	m := n.VectorMatching
@@ -144,5 +144,5 @@ func (s *PerSeries) checkRelabel(call *parser.Call) bool {
 
 // isConstant reports whether an expression is a scalar that needs no data.
 func isConstant(expr parser.Expr) bool {
-	return expr.Type() == parser.ValueTypeScalar && !ast.HasSelector(expr)
+	return ast.TypeOf(expr) == parser.ValueTypeScalar && !ast.HasSelector(expr)
 }
