@@ -45,7 +45,7 @@ type LocalShard struct {
 	*shard.Shard
 	// These hide the methods that Replica also has, because calling them on the shard would bypass the WAL, the
 	// continuous backup or the disk limits.
-	Apply, Install, Repair, Hash struct{}
+	Apply, Install, Repair, Hash, Split struct{}
 }
 
 // Shard returns the data of the local replica of shard i.

@@ -328,7 +328,8 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 
 // ReadWindows implements model.Series.
 func (s *pairSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
-	// The senders were selected for a wider range, which only the windows limit.
+	// The senders were selected for a wider range, which only the windows limit. A series that ignores them returns
+	// additional samples, which are in no window.
 	within := w.First-w.Width >= max(s.minT, math.MinInt64+1)-1 && w.First+int64(w.Count-1)*w.Step <= s.maxT
 	if within && len(s.of) == 1 {
 		return s.of[0].ReadWindows(dst, w)

@@ -25,6 +25,8 @@ type Reader interface {
 	// administrative work should use it unless it requires an order or one snapshot of all shards.
 	Scan(ctx context.Context, req *SelectRequest, fn func(Series) error) error
 
+	// The next three methods require a request. No caller may modify the result of these or of Metadata, which remains valid.
+
 	// LabelNames returns the sorted label names of the matching series.
 	LabelNames(ctx context.Context, req *SelectRequest) ([]string, error)
 	// LabelValues returns the sorted values of one label among the matching series.

@@ -6,13 +6,14 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 )
 
-// Series is one selected series. Its methods may be called until its selection or stream is closed.
+// Series is one selected series. Its methods may be called until its selection or stream is closed, or in a
+// Reader.Scan until the callback returns.
 //
 // The four methods that describe the labels may be called concurrently. Different series of a selection may be read
 // concurrently, but each series by one goroutine at a time.
 //
 // To change the labels or the samples of a series, use [NewSeries]. A type that embeds a Series and overrides Labels or
-// Read would still return the original data from the other methods, which queries prefer.
+// Read would still return the original data from the other methods, which queries prefer. Only [Wrap] prevents that.
 type Series interface {
 	// Labels returns the labels, which are immutable and remain valid after the selection is closed. It may decode them
 	// on each call, so the next three methods are cheaper.
@@ -26,7 +27,8 @@ type Series interface {
 	Fingerprint() uint64
 
 	// Read appends the series' samples in the selection's range to dst: in order of
-	// time, one per timestamp. dst is the caller's; nothing in it aliases storage.
+	// time, one per timestamp. dst is the caller's; nothing in it aliases storage. It must honor
+	// dst.Context and dst.Fill. After an error, dst can have some of the samples.
 	Read(dst *Columns) error
 	// ReadWindows is Read for empty columns, and calling Read is a correct implementation. It may omit samples that are
 	// in no window. It may also replace consecutive floats that are in the same windows with fewer entries that satisfy

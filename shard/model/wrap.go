@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"reflect"
 	"slices"
 )
 
@@ -13,7 +14,8 @@ type Middleware struct {
 	// Select handles every call of SelectStreams and Scan, and calls next to read from the wrapped Reader.
 	// It must be safe for concurrent use, and must keep the series sorted by labels. If Select
 	// fails after next has succeeded, it must close the streams.
-	// To change the labels or the samples of a series, replace it with one from NewSeries.
+	// To change the labels or the samples of a series, replace it with one from NewSeries. A type that embeds a Series
+	// works too, but only its Labels and Read are used.
 	// If Select is nil, selections are passed through.
 	Select func(ctx context.Context, reqs []*SelectRequest, next SelectFunc) ([]*Stream, error)
 
@@ -45,12 +47,60 @@ type wrapper struct {
 
 // SelectStreams implements Reader.
 func (w *wrapper) SelectStreams(ctx context.Context, reqs []*SelectRequest, opts StreamOptions) ([]*Stream, error) {
-	return w.m.Select(ctx, reqs, func(ctx context.Context, reqs []*SelectRequest) ([]*Stream, error) {
+	streams, err := w.m.Select(ctx, reqs, func(ctx context.Context, reqs []*SelectRequest) ([]*Stream, error) {
 		if !w.m.PreservesData { // The middleware may drop some of the first series, and then needs later ones.
 			reqs = withoutLimits(reqs)
 		}
 		return w.inner.SelectStreams(ctx, reqs, opts)
 	})
+	if err != nil || w.m.PreservesData {
+		return streams, err
+	}
+
+	for _, s := range streams {
+		s.Map(func(list []Series) ([]Series, error) { return withoutPromotedMethods(list), nil })
+	}
+	return streams, nil
+}
+
+// withoutPromotedMethods replaces each series that embeds another with one that uses only its Labels and Read. The methods
+// that it has not overridden would return what the middleware has hidden. It does not modify list.
+func withoutPromotedMethods(list []Series) []Series {
+	var checked reflect.Type
+	var embeds, isCopy bool
+	for i, s := range list {
+		if t := reflect.TypeOf(s); t != checked { // Neighbors usually have the same type.
+			checked = t
+			embeds = embedsSeries(t)
+		}
+		if !embeds {
+			continue
+		}
+
+		if !isCopy {
+			list = slices.Clone(list)
+			isCopy = true
+		}
+		list[i] = NewSeries(s.Labels(), s.Read)
+	}
+	return list
+}
+
+// embedsSeries reports whether a type, or the one that it points to, has an embedded field that is a Series.
+func embedsSeries(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return false
+	}
+
+	for field := range t.Fields() {
+		if field.Anonymous && field.Type.Implements(reflect.TypeFor[Series]()) {
+			return true
+		}
+	}
+	return false
 }
 
 // withoutLimits returns requests whose Limit is 0. It does not modify reqs.

@@ -17,8 +17,8 @@
 // # Joins
 //
 // A join holds its "one" side and streams the other side to its consumer. The set operators hold only a
-// bit per signature and step. Series that cannot match are not read (narrow.go), and repeated selectors
-// and aggregations are evaluated once (share.go). Neither changes the result or an error. One kind of
+// bit per signature and step. Series that cannot match are not read (narrow.go) unless their selector is nested
+// very deeply, and repeated selectors and aggregations are evaluated once (share.go). Neither changes the result or an error. One kind of
 // annotation can be lost: a warning about native histograms in series that cannot match, if their metric
 // also has floats or is named like a counter.
 //

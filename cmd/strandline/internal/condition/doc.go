@@ -1,7 +1,7 @@
-// Package condition declares every condition that the server reports to its operator.
+// Package condition defines the conditions that the server reports to its operator.
 //
-// Each [Condition] is declared once, with a name, a severity and a remedy. A feature with its own package declares its
-// conditions there. Those that several packages raise, or that other expressions refer to, are in the list_*.go files.
+// Each [Condition] is declared once, with a name, a severity and a remedy. A feature with its own package can declare
+// its conditions there, unless other expressions refer to them. The others are in the list_*.go files.
 // These are derived from a declaration:
 //
 //   - The notification. A component returns a [Problem] for as long as the condition holds. Only a Condition can create one.

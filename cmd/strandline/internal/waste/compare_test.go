@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/stretchr/testify/require"
 
@@ -101,15 +102,12 @@ func TestTimeLimitCancelsComparison(t *testing.T) {
 	}
 }
 
-// funcSeries is a series whose samples come from a function.
-type funcSeries struct {
-	model.Series
-	read func(*model.Columns)
-}
-
-func (s funcSeries) Read(dst *model.Columns) error {
-	s.read(dst)
-	return nil
+// seriesOf returns a series whose samples come from a function.
+func seriesOf(read func(*model.Columns)) model.Series {
+	return model.NewSeries(labels.EmptyLabels(), func(dst *model.Columns) error {
+		read(dst)
+		return nil
+	})
 }
 
 func TestMergeReservesMemory(t *testing.T) {
@@ -118,13 +116,13 @@ func TestMergeReservesMemory(t *testing.T) {
 	defer read.Close()
 	available := read.Remaining()
 	var reserved int64
-	first := funcSeries{read: func(c *model.Columns) {
+	first := seriesOf(func(c *model.Columns) {
 		for i := range int64(samples) {
 			c.T = append(c.T, i)
 			c.V = append(c.V, 1)
 		}
-	}}
-	second := funcSeries{read: func(*model.Columns) { reserved = available - read.Remaining() }}
+	})
+	second := seriesOf(func(*model.Columns) { reserved = available - read.Remaining() })
 	merged := &droppedSeries{inputs: []model.Series{first, second}, read: read}
 	require.NoError(t, merged.Read(&model.Columns{}))
 	require.EqualValues(t, samples*mergedSampleBytes, reserved, "reserved bytes during the merge")
