@@ -72,18 +72,31 @@ func (s *Service) list(rc *fasthttp.RequestCtx) {
 	succeed(rc, fasthttp.StatusOK, subscriptionList{views})
 }
 
-// visibleRecord returns the record of a subscription if the request may see it. A record that cannot be
+// visibleRecord returns the record of a subscription, or ErrNotFound unless the request may see it. A record that cannot be
 // decoded counts as having no team, so that it can be deleted.
-func (s *Service) visibleRecord(request context.Context, id string) (model.Record, bool) {
+func (s *Service) visibleRecord(request context.Context, id string) (model.Record, error) {
 	rec, ok := s.record(id)
+	if !ok {
+		// Behind a load balancer, the client may have just created it on another node.
+		ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+		defer cancel()
+		if err := s.o.Node.SyncMetadata(ctx); err != nil {
+			return rec, err
+		}
+		rec, ok = s.record(id)
+	}
+
 	sub, _ := decode(&rec)
-	return rec, ok && s.isVisible(request, cmp.Or(sub, &Subscription{}))
+	if !ok || !s.isVisible(request, cmp.Or(sub, &Subscription{})) {
+		return rec, ErrNotFound
+	}
+	return rec, nil
 }
 
 func (s *Service) get(rc *fasthttp.RequestCtx) {
-	rec, ok := s.visibleRecord(rc, routing.PathValue(rc))
-	if !ok {
-		fail(rc, ErrNotFound)
+	rec, err := s.visibleRecord(rc, routing.PathValue(rc))
+	if err != nil {
+		fail(rc, err)
 		return
 	}
 	sub, err := decode(&rec)
@@ -118,9 +131,9 @@ func (s *Service) delete(rc *fasthttp.RequestCtx) {
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
 	id := routing.PathValue(rc)
-	rec, ok := s.visibleRecord(rc, id)
-	if !ok {
-		fail(rc, ErrNotFound)
+	rec, err := s.visibleRecord(rc, id)
+	if err != nil {
+		fail(rc, err)
 		return
 	}
 	if sub, err := decode(&rec); err == nil && !s.mayDelete(rc, sub) {

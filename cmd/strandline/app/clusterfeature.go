@@ -76,7 +76,8 @@ func (f *clusterFeature) Reload(c *wiring.Core) {
 
 	f.node.ReportConditions(func() cluster.Conditions { return f.conditions(c) })
 
-	// A node with other scopes than the majority must reject even its first request.
+	// A node with other scopes than the majority should learn that before it serves its routes. Peers that it cannot
+	// reach yet are compared at the next check.
 	ctx, cancel := context.WithTimeout(context.Background(), compareTimeout)
 	defer cancel()
 	f.node.RefreshSettings(ctx)
