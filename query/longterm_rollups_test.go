@@ -122,7 +122,7 @@ func (h *history) checkBackfill(t *testing.T, ref reference, expr string) {
 		}
 		return streams, err
 	}
-	e, err := query.New(model.Wrap(query.NewPairReader(h.dbs[0], replicaLabel), model.Middleware{Select: count}), nil)
+	e, err := query.New(model.Wrap(query.NewPairReader(h.dbs[0], replicaLabel), model.Middleware{Select: count, PreservesData: true}), nil)
 	h.must(err)
 	hub, err := live.New(h.dbs[0], h.dbs[0], e, &live.Options{MaxBackfill: days * 24 * time.Hour, ReplicaLabel: replicaLabel, Clock: clock.NewManual(h.clock.Now())})
 	h.must(err)
