@@ -10,7 +10,7 @@ LDFLAGS := -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 # go.mod selects the version of Prometheus.
 PROMETHEUS_VERSION := $(shell awk '$$1 == "github.com/prometheus/prometheus" {print $$2}' go.mod)
 PROMETHEUS := $(foreach program,prometheus promtool,github.com/prometheus/prometheus/cmd/$(program)@$(PROMETHEUS_VERSION))
-VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.151.0
+VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.154.1
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 RCLONE := 1.73.3
 MINIO := 2025.01.20.14.49.07
