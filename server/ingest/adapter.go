@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,12 +42,13 @@ func (r *Request) StoreAdapterJSON(body []byte, defaultTS int64) error {
 	unknown := checkFields(body, adapterFields)
 	if unknown != nil {
 		r.h.metrics.malformed.Inc()
-		if unknown = fmt.Errorf(`%w: %w; remove it, or move it to "labels"`, ErrMalformed, unknown); ls.Len() == 1 {
+		if unknown = fmt.Errorf(`%w: %w; remove it, or move it to "labels"`, ErrMalformed, unknown); len(ls) == 1 {
 			return unknown
 		}
 	}
-	out := newTextBatch(r.store)
-	out.budget, out.reject = &r.budget, r.Reject
+
+	out := r.newTextBatch()
+	defer r.h.release(out.d)
 	if ok, err := out.begin(ls); !ok {
 		return errors.Join(err, r.rejections())
 	}
@@ -54,7 +57,7 @@ func (r *Request) StoreAdapterJSON(body []byte, defaultTS int64) error {
 	return errors.Join(out.flush(), r.rejections(), unknown)
 }
 
-func parseAdapterSample(body []byte, defaultTS int64) (ls labels.Labels, t int64, v float64, err error) {
+func parseAdapterSample(body []byte, defaultTS int64) (ls []labels.Label, t int64, v float64, err error) {
 	if !utf8.Valid(body) { // The JSON decoder would silently replace the invalid bytes.
 		return ls, 0, 0, errors.New("the message is not valid UTF-8; expected JSON, not Avro")
 	}
@@ -76,5 +79,43 @@ func parseAdapterSample(body []byte, defaultTS int64) (ls labels.Labels, t int64
 	} else if s.Name != "" && s.Name != name {
 		return ls, 0, 0, fmt.Errorf(`"name" is %.100q, but the label __name__ is %.100q; send only one of them`, s.Name, name)
 	}
-	return labels.FromMap(s.Labels), t, v, nil
+	return labelsOfMap(s.Labels), t, v, nil
+}
+
+var adapterFields = jsonNames[adapterSample]()
+
+// jsonNames returns the JSON keys of the struct T.
+func jsonNames[T any]() (names []string) {
+	for f := range reflect.TypeFor[T]().Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		names = append(names, name)
+	}
+	return names
+}
+
+// checkFields rejects a JSON object with a key that is not in names. If such a key has labels,
+// ignoring it would merge series. Unlike a json.Decoder, checkFields does not copy the object.
+func checkFields(object []byte, names []string) error {
+	var text []byte // the last string
+	for i, depth := 0, 0; i < len(object); i++ {
+		switch object[i] {
+		case '{':
+			depth++
+		case '}':
+			depth--
+		case '"':
+			start := i + 1
+			for i = start; i < len(object) && object[i] != '"'; i++ {
+				if object[i] == '\\' {
+					i++
+				}
+			}
+			text = object[start:min(i, len(object))]
+		case ':':
+			if depth == 1 && !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, view(text)) }) {
+				return fmt.Errorf("unknown field %.100q", text)
+			}
+		}
+	}
+	return nil
 }

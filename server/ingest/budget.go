@@ -1,11 +1,8 @@
 package ingest
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -167,62 +164,4 @@ func (b *budget) expandLabelMap(n int64) error {
 
 func errExpansion(limit int64) error {
 	return fmt.Errorf("%w: it expands to more than %d bytes of labels and samples; send smaller batches, or fewer or shorter labels", ErrTooLarge, limit)
-}
-
-const (
-	// readAhead is the maximum size of a read by a recordReader.
-	readAhead = 64 << 10
-	// costRecord is the expansion that is charged for each line of text.
-	costRecord = 128
-)
-
-// recordReader reserves memory for the longest record (a line, or a point of line protocol) while a
-// parser reads it. The parser calls next after each record.
-type recordReader struct {
-	r      io.Reader
-	budget *budget
-	limit  int64                  // maximum size of a record
-	memory func(size int64) int64 // what the parser allocates for a record
-
-	size     int64 // bytes read since the last call of next
-	reserved int64
-}
-
-// Read implements io.Reader.
-func (r *recordReader) Read(p []byte) (int, error) {
-	if r.size > r.limit+readAhead {
-		return 0, errLongLine(r.limit)
-	}
-	n, err := r.r.Read(p[:min(len(p), readAhead)])
-	if r.size += int64(n); r.size > readAhead {
-		if err := r.budget.grow(&r.reserved, r.memory(r.size)); err != nil {
-			return 0, err
-		}
-	}
-	return n, err
-}
-
-func (r *recordReader) next() error {
-	r.size = 0
-	return r.budget.expand(costRecord)
-}
-
-// lines returns a scanner of the lines in r. With bufio.ScanLines alone, a long line would take
-// quadratic time, because it is searched from its start again after every read.
-func (r *recordReader) lines() *bufio.Scanner {
-	s, searched := bufio.NewScanner(r), 0
-	s.Buffer(make([]byte, 1<<10), int(r.limit)) // small, because a Kafka record may have only one line
-	s.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		if !atEOF && bytes.IndexByte(data[searched:], '\n') < 0 {
-			searched = len(data)
-			return 0, nil, nil
-		}
-		searched = 0
-		return bufio.ScanLines(data, atEOF)
-	})
-	return s
-}
-
-func errLongLine(limit int64) error {
-	return fmt.Errorf("%w: a line is longer than %d bytes", ErrTooLarge, limit)
 }

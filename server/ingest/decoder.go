@@ -48,6 +48,10 @@ type decoder struct {
 
 	histograms histogramBuffers
 
+	// These are for texts, and have bounded sizes.
+	input  []byte // see recordReader
+	ranges rangeTable
+
 	symbols []string // alias body
 	refs    []uint32
 	eRefs   []uint32

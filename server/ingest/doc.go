@@ -6,6 +6,10 @@
 // label bytes in the message; for 2.0, it is assembled from the symbol table. Labels are not decoded
 // here. The storage validates the key, for new series only.
 //
+// A text is read line by line (records.go). The scanner of its format lists the labels of a line without copying them
+// (expositionscan.go, influxscan.go, jsonscan.go), and one builder turns the labels of every format into the series key
+// (keybuilder.go). The libraries that define the formats are only the oracles of the tests.
+//
 // Every request has a budget (see budget.go):
 //
 //  1. Memory for decompression and decoding is reserved from Options.Memory before it is allocated.

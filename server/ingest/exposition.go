@@ -1,20 +1,16 @@
 package ingest
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	commonmodel "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/exemplar"
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/model/textparse"
 
-	"github.com/strandline-db/strandline/server/internal/openmetrics"
 	"github.com/strandline-db/strandline/server/internal/starttime"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
@@ -28,7 +24,7 @@ const openMetricsEnd = "# EOF"
 const farthest = 1e14
 
 // parseExposition reads OpenMetrics text if open is set, and otherwise Prometheus' text format, whose timestamps are in
-// milliseconds. It reads whole lines in batches, so its memory does not depend on the length of the input. Samples
+// milliseconds. It reads one line at a time, so its memory does not depend on the length of the input. Samples
 // without a timestamp get defaultTS (milliseconds). The _created line of a counter, histogram or summary becomes the
 // start timestamp of its samples. Empty lines are skipped.
 //
@@ -36,42 +32,34 @@ const farthest = 1e14
 // OpenMetrics with timestamps in milliseconds, or without the closing "# EOF", which indicates truncation. Series
 // without a metric name or with invalid labels are skipped, and reported at the end in a *BadLines.
 func parseExposition(r io.Reader, open bool, defaultTS int64, out *textBatch) error {
-	p := exposition{open: open, defaultTS: defaultTS, out: out, symbols: labels.NewSymbolTable(), families: map[string]*model.Metadata{}}
-	in := out.lineReader(r)
-	lines := in.lines()
-	var piece []byte
-	ended, no, first := false, 0, 1
-	for lines.Scan() && lines.Err() == nil { // else the line may be cut amid a number
-		no++
-		if err := in.next(); err != nil {
+	p := exposition{defaultTS: defaultTS, in: out.lineReader(r), out: out, families: map[string]*model.Metadata{}}
+	p.scanner.open = open
+
+	ended := false
+	for p.in.scan() {
+		if err := p.in.endRecord(); err != nil {
 			return err
 		}
-		line := bytes.TrimRight(lines.Bytes(), " \t\r")
-		if ended && len(line) > 0 {
-			return fmt.Errorf("%w: line %d: text after %q", ErrMalformed, no, openMetricsEnd)
-		}
-		if ended = ended || open && string(line) == openMetricsEnd; ended {
-			line = nil
-		}
-		if err := hiding(line); err != nil {
-			return fmt.Errorf("line %d: %w: %w", no, ErrMalformed, err)
-		}
-		piece = append(append(piece, line...), '\n')
-		if len(piece) >= batchBytes {
-			if err := p.piece(piece, first); err != nil {
+
+		switch line := trimLineEnd(p.in.line); {
+		case line == "":
+		case ended:
+			return fmt.Errorf("%w: line %d: text after %q", ErrMalformed, p.in.number, openMetricsEnd)
+		case open && line == openMetricsEnd:
+			ended = true
+		default:
+			if err := p.addLine(line); err != nil {
 				return err
 			}
-			piece, first = piece[:0], no+1
 		}
 	}
-	if err := scanError(lines.Err(), maxTextLine); err != nil {
+	if err := p.in.err(); err != nil {
 		return err
 	}
-	if err := p.piece(piece, first); err != nil {
-		return err
-	}
+
 	if open && !ended {
-		return fmt.Errorf("%w: %q is missing after line %d: the input is truncated or in the Prometheus text format; if it is complete and its timestamps are in seconds, add that line", ErrMalformed, openMetricsEnd, no)
+		return fmt.Errorf("%w: %q is missing after line %d: the input is truncated or in the Prometheus text format; "+
+			"if it is complete and its timestamps are in seconds, add that line", ErrMalformed, openMetricsEnd, p.in.number)
 	}
 	if err := p.point.end(out); err != nil {
 		return err
@@ -79,138 +67,123 @@ func parseExposition(r io.Reader, open bool, defaultTS int64, out *textBatch) er
 	return out.finish()
 }
 
-// hiding refuses a line behind which the parsers would pass over samples without a word.
-func hiding(line []byte) error {
-	line = bytes.TrimLeft(line, " \t")
-	switch {
-	case bytes.IndexByte(line[:min(2, len(line))], 0) >= 0:
-		return errors.New("unexpected NUL byte: the input is corrupt, or UTF-16 without a byte-order mark; save it as UTF-8")
-	case len(line) > 0 && line[0] == '#' && bytes.IndexByte(line, '\r') >= 0:
-		return errors.New("a carriage return without a line feed does not end a line, so the text after it would be part of the comment")
+func trimLineEnd(line string) string {
+	for line != "" && (isBlank(line[len(line)-1]) || line[len(line)-1] == '\r') {
+		line = line[:len(line)-1]
 	}
-	return nil
+	return line
 }
 
-func scanError(err error, limit int64) error {
-	if errors.Is(err, bufio.ErrTooLong) {
-		return errLongLine(limit)
-	}
-	return err
-}
-
-// exposition is the state between pieces of one text.
+// exposition converts the lines of one text to samples and metadata.
 type exposition struct {
-	open      bool // OpenMetrics, not Prometheus' format
 	defaultTS int64
+	in        *recordReader
 	out       *textBatch
-	symbols   *labels.SymbolTable
+	scanner   expositionScanner
 	families  map[string]*model.Metadata
-	lastType  string           // of the family that the next piece begins in
 	family    starttime.Family // of the last TYPE line of OpenMetrics
 	point     metricPoint
 	hashed    []byte // scratch memory
 }
 
-// parser reads whole lines. OpenMetrics wants an end behind them, and no empty ones.
-func (p *exposition) parser(text []byte) textparse.Parser {
-	if !p.open {
-		return textparse.NewPromParser(bytes.Clone(text), p.symbols, false)
+// addLine processes a line that is not empty.
+func (p *exposition) addLine(line string) error {
+	number := p.in.number
+	invalid := p.scanner.scan(line)
+	if invalid != nil && !utf8.ValidString(line) && !errors.Is(invalid, errNULByte) {
+		invalid = textfile.ErrEncoding
 	}
-	full := make([]byte, 0, len(text)+len(openMetricsEnd)+1)
-	for line := range bytes.Lines(text) {
-		if len(line) > 1 {
-			full = append(full, line...)
-		}
-	}
-	return textparse.NewOpenMetricsParser(append(full, openMetricsEnd+"\n"...), p.symbols)
-}
 
-// resume returns a parser that goes on in the family in which the piece before has ended. Only in a
-// histogram or a summary is le="1" or quantile="1" read as "1.0": without the type, one series would
-// become two.
-func (p *exposition) resume(text []byte) textparse.Parser {
-	if p.lastType != "histogram" && p.lastType != "summary" {
-		return p.parser(text)
-	}
-	parser := p.parser(append([]byte("# TYPE family "+p.lastType+"\n"), text...))
-	_, _ = parser.Next() // that line
-	return parser
-}
-
-// piece takes whole lines, of which the first has that number.
-func (p *exposition) piece(text []byte, first int) error {
-	parser := p.resume(text)
-	for {
-		entry, err := parser.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err == nil && entry == textparse.EntrySeries {
-			err = p.timely(parser)
-		}
-		if err != nil {
-			return p.located(text, first, err)
-		}
-		switch entry {
-		case textparse.EntrySeries:
-			err = p.series(parser)
-		case textparse.EntryType, textparse.EntryHelp, textparse.EntryUnit:
-			err = p.describe(parser, entry)
-		}
+	// Only the Prometheus text format allows line breaks in a label value.
+	if errors.Is(invalid, errUnclosedQuote) && !p.scanner.open && p.scanner.kind == sampleLine {
+		joined, err := p.joinLines(line)
 		if err != nil {
 			return err
 		}
-	}
-}
-
-// located names the line at fault, which the parser does not: the first that can't be read alone.
-func (p *exposition) located(text []byte, first int, err error) error {
-	for line := range bytes.Lines(text) {
-		alone := p.parser(line)
-		entry, fault := alone.Next()
-		if fault == nil && entry == textparse.EntrySeries {
-			fault = p.timely(alone)
+		if p.scanner.scan(joined) == nil {
+			invalid = nil
 		}
-		if fault != nil && !errors.Is(fault, io.EOF) {
-			if !utf8.Valid(line) {
-				fault = textfile.ErrEncoding
-			}
-			return fmt.Errorf("line %d: %w: %w", first, ErrMalformed, fault)
-		}
-		first++
 	}
-	return fmt.Errorf("before line %d: %w: %w", first, ErrMalformed, err)
-}
 
-// timely refuses times that nobody means.
-func (p *exposition) timely(parser textparse.Parser) error {
-	_, ts, _ := parser.Series()
-	switch {
-	case ts == nil || *ts < farthest && *ts > -farthest:
+	if invalid == nil && p.scanner.kind == sampleLine {
+		invalid = p.checkTime()
+	}
+	if invalid != nil {
+		return fmt.Errorf("line %d: %w: %w", number, ErrMalformed, invalid)
+	}
+
+	switch p.scanner.kind {
+	case commentLine:
 		return nil
-	case p.open:
-		return fmt.Errorf("timestamp %d is in the year %d: OpenMetrics uses seconds; for milliseconds, use the Prometheus text format", *ts/1000, yearOf(*ts))
+	case sampleLine:
+		return p.addSample()
 	}
-	return fmt.Errorf("timestamp %d is in the year %d: the Prometheus text format uses milliseconds", *ts, yearOf(*ts))
+	return p.describe()
+}
+
+// joinLines continues a line that ends within quotes until one that does not, or until it is too long to be stored.
+func (p *exposition) joinLines(line string) (string, error) {
+	joined := []byte(line)
+	for quoted := true; quoted && len(joined) < model.MaxLabels && p.in.scan(); {
+		line = trimLineEnd(p.in.line)
+		joined = append(joined, '\n')
+		joined = append(joined, line...)
+		quoted = endsInQuotes(line)
+	}
+	return view(joined), cmp.Or(p.in.err(), p.in.endRecord())
+}
+
+// endsInQuotes reports whether a line that starts within quotes also ends within quotes.
+func endsInQuotes(line string) bool {
+	quoted := true
+	for i := 0; i < len(line); i++ {
+		switch line[i] {
+		case '\\':
+			i++
+		case '"':
+			quoted = !quoted
+		}
+	}
+	return quoted
+}
+
+// checkTime rejects a timestamp that must be in another unit.
+func (p *exposition) checkTime() error {
+	switch s := &p.scanner.sample; {
+	case !s.hasTime || s.t < farthest && s.t > -farthest:
+		return nil
+	case p.scanner.open:
+		return fmt.Errorf("timestamp %d is in the year %d: OpenMetrics uses seconds; for milliseconds, use the Prometheus text format", s.t/1000, yearOf(s.t))
+	default:
+		return fmt.Errorf("timestamp %d is in the year %d: the Prometheus text format uses milliseconds", s.t, yearOf(s.t))
+	}
 }
 
 func yearOf(ms int64) int { return time.UnixMilli(ms).UTC().Year() }
 
-// series processes the current line of a parser, which is a sample or declares a start.
-func (p *exposition) series(parser textparse.Parser) error {
-	text, ts, _ := parser.Series()
-	role := p.family.Role(text)
-	s := p.sample(parser)
+// addSample processes the current line, which is a sample or declares a start.
+func (p *exposition) addSample() error {
+	s := &p.scanner.sample
+	if !s.hasTime {
+		s.t = p.defaultTS
+	}
+	if s.exemplar != nil && !s.exemplarHasTime {
+		s.exemplar.T = s.t
+	}
+
+	ls := p.scanner.labels
+	role := p.family.Role(model.KeyBytes(p.scanner.text))
 	if role == starttime.Unrelated {
 		if err := p.point.end(p.out); err != nil {
 			return err
 		}
+		p.out.keys.build(&p.out.key, ls)
 		return s.addTo(p.out, 0)
 	}
 
 	var metric uint64
-	metric, p.hashed = starttime.MetricHash(p.hashed, s.labels, commonmodel.MetricType(p.lastType))
-	if p.point.Add(metric, s.t, ts != nil) {
+	metric, p.hashed = p.out.keys.hashWithout(p.hashed, ls, p.scanner.boundLabel)
+	if p.point.Add(metric, s.t, s.hasTime) {
 		if err := p.point.release(p.out); err != nil {
 			return err
 		}
@@ -219,52 +192,20 @@ func (p *exposition) series(parser textparse.Parser) error {
 
 	if role == starttime.Created {
 		p.point.start = starttime.FromSeconds(s.v)
-	} else if p.point.hold(s) {
+	} else if p.point.hold(&p.out.keys, ls, s) {
 		return nil
 	}
 	return p.point.release(p.out)
 }
 
-// sample returns the current line of a parser.
-func (p *exposition) sample(parser textparse.Parser) textSample {
-	_, ts, v := parser.Series()
-	s := textSample{t: p.defaultTS, v: v}
-	if ts != nil {
-		s.t = *ts
-	}
-
-	var ls labels.Labels
-	parser.Labels(&ls)
-	s.labels = ls
-
-	var e exemplar.Exemplar
-	if parser.Exemplar(&e) { // A line has at most one.
-		s.exemplar = &model.Exemplar{T: s.t, Value: e.Value, Labels: model.AppendKey(nil, openmetrics.UnescapeExemplar(e.Labels))}
-		if e.HasTs {
-			s.exemplar.T = e.Ts
-		}
-	}
-	return s
-}
-
-// describe adds to what is known of a family, and passes it on as far as known.
-func (p *exposition) describe(parser textparse.Parser, entry textparse.Entry) error {
+// describe adds the current line to the metadata of its family, and adds that to the batch.
+func (p *exposition) describe() error {
 	if err := p.point.end(p.out); err != nil {
 		return err
 	}
 
-	var name, text []byte
-	typ := ""
-	switch entry {
-	case textparse.EntryType:
-		n, t := parser.Type()
-		name, typ = n, string(t)
-	case textparse.EntryHelp:
-		name, text = parser.Help()
-	default:
-		name, text = parser.Unit()
-	}
-	m := p.families[string(name)]
+	name, text := p.scanner.family, p.scanner.description
+	m := p.families[name]
 	kept := len(text) // The families stay in memory until the end of the text.
 	if m == nil {
 		kept += costMetadata + len(name)
@@ -273,20 +214,20 @@ func (p *exposition) describe(parser textparse.Parser, entry textparse.Entry) er
 		return err
 	}
 	if m == nil {
-		m = &model.Metadata{Metric: string(name), Type: metadataType(0)}
+		m = &model.Metadata{Metric: strings.Clone(name), Type: metadataType(0)}
 		p.families[m.Metric] = m
 	}
-	switch entry {
-	case textparse.EntryType:
-		m.Type = typ
-		p.lastType = typ
-		if p.open {
-			p.family = starttime.NewFamily(m.Metric, commonmodel.MetricType(typ))
+
+	switch p.scanner.kind {
+	case typeLine:
+		m.Type = strings.Clone(text)
+		if p.scanner.open {
+			p.family = starttime.NewFamily(m.Metric, commonmodel.MetricType(m.Type))
 		}
-	case textparse.EntryHelp:
-		m.Help = string(text)
+	case helpLine:
+		m.Help = strings.Clone(text)
 	default:
-		m.Unit = string(text)
+		m.Unit = strings.Clone(text)
 	}
 	return p.out.addMetadata(*m)
 }

@@ -65,7 +65,8 @@ type familyParser struct {
 	defaultTS int64
 	reserved  int64 // for decoding the largest metric
 
-	name string // of the current family
+	name       string // of the current family
+	seriesName []byte // the metric name of the current series
 
 	// The current metric.
 	labels []labels.Label
@@ -216,7 +217,8 @@ func (p *familyParser) addNativeHistogram(h *dto.Histogram, hint histogram.Count
 	s.T = p.t
 	s.ST = starttime.FromProtobuf(h.CreatedTimestamp)
 	if err := validate(&s); err != nil {
-		p.out.reject(model.AppendKey(nil, p.series("")), errHistogram(&s, err))
+		p.out.keys.build(&p.out.key, p.series(""))
+		p.out.reject(p.out.key.bytes, errHistogram(&s, err))
 		return p.out.budget.expand(int64(costRejection + len(p.name)))
 	}
 	if ok, err := p.begin(""); !ok {
@@ -234,9 +236,13 @@ func millisecondsOf(t *timestamppb.Timestamp) int64 {
 	return t.GetSeconds()*1000 + int64(t.GetNanos())/1e6
 }
 
-// series returns the labels of one series of the current metric.
-func (p *familyParser) series(suffix string, extra ...labels.Label) labels.Labels {
-	return labels.New(append(append(p.labels, extra...), labels.Label{Name: metricName, Value: p.name + suffix})...)
+// series returns the labels of one series of the current metric. They are valid until the next call.
+func (p *familyParser) series(suffix string, extra ...labels.Label) []labels.Label {
+	p.seriesName = append(p.seriesName[:0], p.name...)
+	p.seriesName = append(p.seriesName, suffix...)
+
+	p.labels = slices.Grow(p.labels, len(extra)+1)
+	return append(append(p.labels, extra...), labels.Label{Name: metricName, Value: view(p.seriesName)})
 }
 
 func (p *familyParser) begin(suffix string, extra ...labels.Label) (ok bool, err error) {
@@ -258,14 +264,8 @@ func (p *familyParser) addFloat(suffix string, v float64, created *timestamppb.T
 }
 
 func (p *familyParser) addExemplar(e *dto.Exemplar) {
-	var key []byte
 	ls, size := labelPairs(nil, e.Label)
-	slices.SortFunc(ls, func(a, b labels.Label) int { return cmp.Compare(a.Name, b.Name) })
-	for _, l := range ls {
-		if l.Value != "" {
-			key = model.AppendKeyLabel(key, l.Name, l.Value)
-		}
-	}
+	key := exemplarKey(ls)
 	b := &p.out.d.batch
 	b.Exemplars = append(b.Exemplars, model.Exemplar{T: cmp.Or(millisecondsOf(e.Timestamp), p.t), Value: e.GetValue(), Labels: key})
 	p.out.size += size

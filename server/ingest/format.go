@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/model/textparse"
+	"strings"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -26,12 +24,8 @@ const (
 // jsonBegins is how a line of JSON begins; OpenMetrics' may begin with a brace too.
 var jsonBegins = regexp.MustCompile(`^\s*\{\s*"[^"]*"\s*:`)
 
-// jsonSeconds is a first time in a line of JSON that is one of 2001 to 2286 if it has seconds, and
-// one of 1970 if it has milliseconds, as it should.
-var jsonSeconds = regexp.MustCompile(`^[^\n]*"timestamps"\s*:\s*\[\s*[1-9][0-9]{9}\s*[,\]]`)
-
-// jsonFiner is a first time that is one of these years in microseconds or nanoseconds.
-var jsonFiner = regexp.MustCompile(`^[^\n]*"timestamps"\s*:\s*\[\s*[1-9][0-9]{15}`)
+// jsonFirstTime matches the first timestamp after the key of its list.
+var jsonFirstTime = regexp.MustCompile(`^\s*:\s*\[\s*([1-9][0-9]*)\s*[,\]]?`)
 
 // jsonList is how a list of what should be lines begins.
 var jsonList = regexp.MustCompile(`^\s*\[\s*\{`)
@@ -48,42 +42,79 @@ var ErrSeconds = errors.New("timestamps look like seconds, but JSON lines use mi
 // times, these tell: OpenMetrics has seconds, Prometheus' format milliseconds. It fails with
 // ErrSeconds, and for other JSON that is not what JSON lines should be.
 func Guess(begins []byte) (Format, error) {
-	switch text := bytes.TrimSpace(begins); {
-	case jsonList.Match(text):
+	text := bytes.TrimSpace(begins)
+	if jsonList.Match(text) {
 		return JSONLines, errors.New("the input is a JSON array, but JSON lines require one series per line: convert it, for example with jq -c '.[]'")
-	case !jsonBegins.Match(text):
-		return guessExposition(begins), nil
-	case jsonSeconds.Match(text):
+	}
+	if !jsonBegins.Match(text) {
+		return guessExposition(view(begins)), nil
+	}
+
+	// These are the lengths of the times from 2001 to 2286.
+	const secondsDigits, microsecondsDigits = 10, 16
+	switch digits, isComplete := firstJSONTime(text); {
+	case digits == secondsDigits && isComplete:
 		return JSONLines, ErrSeconds
-	case jsonFiner.Match(text):
+	case digits >= microsecondsDigits:
 		return JSONLines, errors.New("timestamps look like microseconds or nanoseconds, but JSON lines use milliseconds: convert them")
 	}
 	return JSONLines, nil
 }
 
-func guessExposition(begins []byte) Format {
-	symbols := labels.NewSymbolTable()
-	for line := range bytes.Lines(begins) {
-		line = bytes.TrimSpace(line)
-		if string(line) == openMetricsEnd || bytes.HasPrefix(line, []byte("# UNIT ")) {
+// firstJSONTime returns the number of digits of the first timestamp in the first line, and whether its list continues or ends
+// after them.
+func firstJSONTime(text []byte) (digits int, isComplete bool) {
+	const maxMatch = 128 // Regular expressions are slow on long texts.
+
+	line, _, _ := bytes.Cut(text, []byte("\n"))
+	_, rest, _ := bytes.CutLast(line, []byte(`"timestamps"`))
+	match := jsonFirstTime.FindSubmatch(rest[:min(len(rest), maxMatch)])
+	if match == nil {
+		return 0, false
+	}
+
+	last := match[0][len(match[0])-1]
+	return len(match[1]), last == ',' || last == ']'
+}
+
+func guessExposition(begins string) Format {
+	var scanner expositionScanner
+	for line := range strings.Lines(begins) {
+		line = strings.TrimSpace(line)
+		if line == openMetricsEnd || strings.HasPrefix(line, "# UNIT ") {
 			return OpenMetrics
 		}
-		p := textparse.NewPromParser(bytes.Clone(line), symbols, false)
-		entry, err := p.Next()
-		if err != nil && len(line) > 0 { // an exemplar, or a part of a second
-			return guessOpen(line, symbols)
-		}
-		if entry != textparse.EntrySeries {
+		if line == "" || hasOnlyValue(line) {
 			continue
 		}
-		if _, t, _ := p.Series(); t != nil {
-			if *t < farthest/1000 {
+
+		if scanner.scan(line) != nil {
+			// It has an exemplar or a fraction of a second, is invalid in both formats, or is cut off where begins ends.
+			scanner.open = true
+			if scanner.scan(line) == nil {
+				return OpenMetrics
+			}
+			return Prometheus
+		}
+
+		if scanner.kind == sampleLine && scanner.sample.hasTime {
+			if scanner.sample.t < farthest/1000 {
 				return OpenMetrics
 			}
 			return Prometheus
 		}
 	}
 	return Prometheus
+}
+
+// hasOnlyValue reports whether a line has nothing but one word after its labels. Such a sample is the same in both formats, so
+// most texts need not be parsed twice.
+func hasOnlyValue(line string) bool {
+	i := len(line) - 1
+	for i > 0 && line[i] > ' ' {
+		i--
+	}
+	return i > 0 && line[i-1] == '}' && strings.IndexByte(line, '#') < 0
 }
 
 // Parse reads text of any format and passes the samples to emit in batches. A batch is valid until emit returns, and an
@@ -100,14 +131,4 @@ func parse(f Format, r io.Reader, defaultTS int64, out *textBatch) error {
 		return parseExposition(r, f == OpenMetrics, defaultTS, out)
 	}
 	return fmt.Errorf("%w: unknown format: expected influx, jsonl, openmetrics or prometheus, got %.100q; %s", ErrMalformed, f, csvAdvice)
-}
-
-// guessOpen is for a line that Prometheus' format does not have, or that is at fault in both, or
-// is cut off where the beginning ends.
-func guessOpen(line []byte, symbols *labels.SymbolTable) Format {
-	p := textparse.NewOpenMetricsParser(append(bytes.Clone(line), "\n"+openMetricsEnd+"\n"...), symbols)
-	if _, err := p.Next(); err == nil {
-		return OpenMetrics
-	}
-	return Prometheus
 }

@@ -4,16 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"math"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
-	"github.com/influxdata/line-protocol/v2/lineprotocol"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -50,15 +45,16 @@ func (e *BadLines) add(err error) {
 // skipped and reported at the end in a *BadLines. An error from emit stops the parser and is returned.
 func ParseInflux(r io.Reader, o TextOptions, naming InfluxNaming, emit func(*model.Batch) error) error {
 	out := newTextBatch(emit)
-	out.extra = o.extraLabels(naming, nil)
+	out.keys.setExtra(o.extraLabels(naming, nil))
 	return newLineParser(o, naming, out).parse(r)
 }
 
 func newLineParser(o TextOptions, naming InfluxNaming, out *textBatch) *lineParser {
+	out.keys.keepsLast = true
 	return &lineParser{unit: cmp.Or(o.Precision, time.Nanosecond), defaultTS: o.DefaultTimestamp, naming: naming, plausible: plausibleTimes(), out: out}
 }
 
-// lineParser parses line protocol.
+// lineParser converts the points of line protocol to samples.
 type lineParser struct {
 	unit      time.Duration
 	defaultTS int64
@@ -67,13 +63,13 @@ type lineParser struct {
 	out       *textBatch
 	check     *pointCheck // nil if overwritten points are not detected
 	// ignored, if not nil, is called with the name of each string field.
-	ignored func(field []byte)
+	ignored func(field string)
 
-	d        *lineprotocol.Decoder
-	template keyTemplate
+	scanner pointScanner
 
-	// The current point.
-	series      []byte // the measurement and the tag names and values, separated by NUL, which they cannot contain
+	// The current point. It does not refer to the input, because a string field can continue in later lines.
+	template    seriesKey // with the measurement as the metric name
+	measurement []byte
 	suffixes    []byte // of the fields' metric names
 	size        int    // of the measurement and the tags as labels
 	fields      []field
@@ -89,102 +85,96 @@ type field struct {
 
 func (p *lineParser) parse(r io.Reader) error {
 	in := p.out.lineReader(r)
-	p.d = lineprotocol.NewDecoder(in)
-	for p.d.Next() {
+	p.scanner.in = in
+	for p.scanner.nextPoint() {
 		err := p.readPoint()
-		if p.d.Err() != nil { // The line may end in the middle of a number.
+		if in.err() != nil { // The point is incomplete.
 			break
 		}
+
 		if err != nil {
 			p.out.bad.add(err)
 			err = p.out.budget.expand(costRejection)
 		} else {
 			err = p.addPoint()
 		}
-		if err = cmp.Or(err, in.next()); err != nil {
+		if err := cmp.Or(err, in.endRecord()); err != nil {
 			return err
 		}
 	}
-	if err := p.d.Err(); err != nil {
+
+	if err := in.err(); err != nil {
 		return errors.Join(err, p.out.flush())
 	}
 	return p.out.finish()
 }
 
 func (p *lineParser) readPoint() error {
-	raw, err := p.d.Measurement()
+	ls, err := p.scanner.series()
 	if err != nil {
 		return err
 	}
-	p.series, p.suffixes, p.fields = append(p.series[:0], raw...), p.suffixes[:0], p.fields[:0]
-	p.size = labelSize([]byte(metricName), raw)
-	for {
-		key, value, err := p.d.NextTag()
-		if err != nil {
-			return err
-		}
-		if key == nil {
-			break
-		}
-		if p.size += labelSize(key, value); p.size > model.MaxLabels {
-			return fmt.Errorf("%w: tags are longer than %d bytes", ErrTooLarge, model.MaxLabels)
-		}
-		p.series = append(append(append(append(p.series, 0), key...), 0), value...)
-	}
-	for {
-		key, value, err := p.d.NextField()
-		if err != nil {
-			return err
-		}
-		if key == nil {
-			return p.readTime()
-		}
-		if p.size+len(key) > model.MaxLabels {
-			return fmt.Errorf("%w: a field name is too long (%d bytes)", ErrTooLarge, len(key))
-		}
-		if v, ok := number(value); ok {
-			if p.naming.ValueSuffix || string(key) != "value" {
-				p.suffixes = append(append(p.suffixes, '_'), key...)
-			}
-			p.fields = append(p.fields, field{len(p.suffixes), v})
-		} else if p.ignored != nil {
-			p.ignored(key)
+
+	// A point that is too large is still read to its end, or the rest of a string field would be taken for other points.
+	tooLarge := p.setSeries(ls)
+	p.suffixes = p.suffixes[:0]
+	p.fields = p.fields[:0]
+	for more := true; more; more = p.scanner.skip(',') {
+		name, value, isString, err := p.scanner.field()
+		switch {
+		case err != nil:
+			return cmp.Or(tooLarge, err)
+		case tooLarge != nil:
+		case p.size+len(name) > model.MaxLabels:
+			tooLarge = fmt.Errorf("%w: a field name is too long (%d bytes)", ErrTooLarge, len(name))
+		case !isString:
+			p.addField(name, value)
+		case p.ignored != nil:
+			p.ignored(name)
 		}
 	}
+	if tooLarge != nil {
+		return tooLarge
+	}
+	return p.readTime()
 }
 
-// number returns a field as a float, or false for a string field.
-func number(v lineprotocol.Value) (float64, bool) {
-	switch v.Kind() {
-	case lineprotocol.Float:
-		return v.FloatV(), true
-	case lineprotocol.Int:
-		return float64(v.IntV()), true
-	case lineprotocol.Uint:
-		return float64(v.UintV()), true
-	case lineprotocol.Bool:
-		if v.BoolV() {
-			return 1, true
-		}
-		return 0, true
+// setSeries sets the labels of the current point, of which the last is the measurement.
+func (p *lineParser) setSeries(ls []labels.Label) error {
+	p.size = 0
+	for _, l := range ls {
+		p.size += labelSize(l.Name, l.Value)
 	}
-	return 0, false
+	if p.size > model.MaxLabels {
+		return fmt.Errorf("%w: tags are longer than %d bytes", ErrTooLarge, model.MaxLabels)
+	}
+
+	p.measurement = append(p.measurement[:0], ls[len(ls)-1].Value...)
+	p.out.keys.build(&p.template, ls)
+
+	// A metric name does not show where its measurement ends.
+	p.template.discarded += uint64(len(p.measurement))
+	return nil
+}
+
+func (p *lineParser) addField(name string, value float64) {
+	if p.naming.ValueSuffix || name != "value" {
+		p.suffixes = append(p.suffixes, '_')
+		p.suffixes = append(p.suffixes, name...)
+	}
+	p.fields = append(p.fields, field{len(p.suffixes), value})
 }
 
 func (p *lineParser) readTime() error {
-	raw, err := p.d.TimeBytes()
+	n, found, err := p.scanner.timestamp()
 	if err != nil {
 		return err
 	}
-	if raw == nil {
+	if !found {
 		p.assignTime()
 		return nil
 	}
 
-	n, err := strconv.ParseInt(string(raw), 10, 64)
-	if err != nil {
-		return err
-	}
 	unit := p.unit
 	if unit == autoPrecision {
 		unit = time.Second
@@ -193,10 +183,10 @@ func (p *lineParser) readTime() error {
 		}
 	}
 	if p.ms, err = toMilliseconds(n, unit, p.plausible); err != nil {
-		measurement, _, _ := strings.Cut(string(p.series), "\x00")
-		return fmt.Errorf("measurement %.100q: %w", measurement, err)
+		return fmt.Errorf("measurement %.100q: %w", p.measurement, err)
 	}
-	p.nanoseconds, p.precise = n*int64(unit), unit < time.Millisecond
+	p.nanoseconds = n * int64(unit)
+	p.precise = unit < time.Millisecond
 	return nil
 }
 
@@ -214,12 +204,15 @@ func (p *lineParser) addPoint() error {
 	if err := p.out.budget.expand(int64(len(p.fields)) * int64(p.size+costSample)); err != nil {
 		return err
 	}
-	if len(p.fields) > 0 && string(p.series) != p.template.series {
-		p.template.set(string(p.series), p.out)
-	}
+
 	start := 0
+	name := p.measurement
 	for _, f := range p.fields {
-		p.out.key, start = p.template.appendKey(p.out.key[:0], p.suffixes[start:f.suffixEnd]), f.suffixEnd
+		name = append(name[:len(p.measurement)], p.suffixes[start:f.suffixEnd]...)
+		p.measurement = name[:len(p.measurement)] // It keeps the capacity.
+		start = f.suffixEnd
+
+		p.out.key.setRenamed(&p.template, view(name))
 		ok, err := p.out.beginKey()
 		if ok {
 			if err := p.checkSample(); err != nil {
@@ -240,60 +233,5 @@ func (p *lineParser) checkSample() error {
 	if p.check == nil {
 		return nil
 	}
-	return p.check.add(influxSample{key: p.out.key, ms: p.ms, nanoseconds: p.nanoseconds, precise: p.precise})
-}
-
-// keyTemplate builds the keys of a point's fields, which differ only in the metric name. Consecutive
-// points with the same measurement and tags reuse it.
-type keyTemplate struct {
-	series      string // see lineParser.series
-	measurement string
-	key         []byte // with the measurement as the metric name
-	// The metric name label is key[nameFrom:nameTo]. Both are 0 if an extra label overrides it.
-	nameFrom, nameTo int
-
-	tags    []labels.Label
-	builder labels.ScratchBuilder
-}
-
-func (k *keyTemplate) set(series string, out *textBatch) {
-	var rest string
-	k.series, k.tags = series, k.tags[:0]
-	for k.measurement, rest, _ = strings.Cut(series, "\x00"); rest != ""; {
-		var tag labels.Label
-		tag.Name, rest, _ = strings.Cut(rest, "\x00")
-		tag.Value, rest, _ = strings.Cut(rest, "\x00")
-		k.tags = append(k.tags, tag)
-	}
-	// If a tag is repeated, its last value is used. A labels.Builder would take quadratic time for that.
-	k.tags = append(k.tags, labels.Label{Name: metricName, Value: k.measurement})
-	slices.SortStableFunc(k.tags, func(a, b labels.Label) int { return strings.Compare(a.Name, b.Name) })
-	k.builder.Reset()
-	out.input = 0
-	for i, tag := range k.tags {
-		if out.collisions != nil {
-			out.input += maphash.Comparable(out.collisions.seed, tag)
-		}
-		if i+1 == len(k.tags) || k.tags[i+1].Name != tag.Name {
-			k.builder.Add(tag.Name, tag.Value)
-		}
-	}
-	k.key, k.nameFrom, k.nameTo = out.appendKey(k.key[:0], k.builder.Labels()), 0, 0
-	if slices.ContainsFunc(out.extra, func(x extraLabel) bool { return x.Name == metricName && x.override }) {
-		return
-	}
-	for name, _, rest, ok := model.NextKeyLabel(k.key); ok; name, _, rest, ok = model.NextKeyLabel(rest) {
-		if k.nameFrom, k.nameTo = k.nameTo, len(k.key)-len(rest); string(name) == metricName {
-			break
-		}
-	}
-}
-
-// appendKey appends the key of the metric whose name is the measurement followed by suffix.
-func (k *keyTemplate) appendKey(key, suffix []byte) []byte {
-	if k.nameTo == 0 {
-		return append(key, k.key...)
-	}
-	key = model.AppendKeyLabel(append(key, k.key[:k.nameFrom]...), metricName, k.measurement+string(suffix))
-	return append(key, k.key[k.nameTo:]...)
+	return p.check.add(influxSample{key: p.out.key.bytes, ms: p.ms, nanoseconds: p.nanoseconds, precise: p.precise})
 }

@@ -21,10 +21,11 @@ func isSyntaxError(err error) bool {
 	return ok
 }
 
-// explainDecodeError rewrites an error of decodeJSON without the names of Go types.
-func explainDecodeError(err error) error {
+// explainDecodeError rewrites an error of decodeJSON without the names of Go types. The text was the value of a field that
+// starts at an offset in its line.
+func explainDecodeError(err error, field string, offset int) error {
 	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-		return fmt.Errorf("%w at byte %d", syntax.Err, syntax.ByteOffset)
+		return fmt.Errorf("%w at byte %d", syntax.Err, int64(offset)+syntax.ByteOffset)
 	}
 
 	semantic, ok := errors.AsType[*jsonv2.SemanticError](err)
@@ -39,7 +40,12 @@ func explainDecodeError(err error) error {
 	if semantic.JSONKind == jsontext.KindNumber && semantic.JSONValue != nil {
 		found += " " + string(semantic.JSONValue)
 	}
-	return fmt.Errorf("unexpected %.100s in %.100s", found, fieldName(semantic.JSONPointer))
+	return errUnexpected(found, field+strings.ReplaceAll(string(semantic.JSONPointer), "/", "."))
+}
+
+// errUnexpected describes a value of the wrong type at a path such as "timestamps.0".
+func errUnexpected(found, path string) error {
+	return fmt.Errorf("unexpected %.100s in %.100s", found, path)
 }
 
 // kindName returns the name of a JSON type.
@@ -53,12 +59,4 @@ func kindName(kind jsontext.Kind) string {
 		return "bool"
 	}
 	return kind.String()
-}
-
-// fieldName returns a path such as "timestamps.0".
-func fieldName(pointer jsontext.Pointer) string {
-	if pointer == "" {
-		return "place of a series object"
-	}
-	return strings.ReplaceAll(string(pointer[1:]), "/", ".")
 }

@@ -11,8 +11,9 @@ func TestJSONLineIsDecodedUntilItsFirstError(t *testing.T) {
 	for field, element := range map[string]string{"exemplars": "0", "histograms": "0", "timestamps": "1.5"} {
 		text := `{"metric":{},"` + field + `":[` + strings.Repeat(element+",", 1000) + element + "]}"
 
-		line, err := readLine([]byte(text))
-		require.Error(t, err, field)
+		var s jsonScanner
+		require.Error(t, s.scan(text), field)
+		line := s.line
 		require.LessOrEqual(t, len(line.Exemplars)+len(line.Histograms)+len(line.Timestamps), 1, field)
 	}
 }
@@ -32,7 +33,6 @@ func TestJSONLineErrorsNameTheProblem(t *testing.T) {
 		`{"values":[NaN],"timestamps":["1"]}`: "unexpected string in timestamps.0",
 		`{"metric":{"a":"b"`:                  "unexpected EOF at byte 18",
 	} {
-		_, err := readLine([]byte(text))
-		require.EqualError(t, err, want+": "+lineForm, text)
+		require.EqualError(t, new(jsonScanner).scan(text), want+": "+lineForm, text)
 	}
 }

@@ -7,17 +7,13 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/internal/decimal"
-	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
@@ -138,29 +134,10 @@ func (vs jsonValues) appendTo(b []byte) []byte {
 }
 
 // UnmarshalJSON reads what MarshalJSON writes, and numbers in strings.
-func (vs *jsonValues) UnmarshalJSON(b []byte) error {
-	*vs = (*vs)[:0]
-	b = bytes.TrimSpace(b)
-	if string(b) == "null" {
-		return nil
-	}
-	if len(b) < 2 || b[0] != '[' {
-		return errors.New("values must be a list")
-	}
-	b = bytes.TrimSpace(b[1 : len(b)-1])
-	if len(b) > 0 {
-		*vs = slices.Grow(*vs, bytes.Count(b, []byte{','})+1)
-	}
-	for more := len(b) > 0; more; {
-		var item []byte
-		item, b, more = bytes.Cut(b, []byte{','})
-		bits, err := parseValue(string(bytes.Trim(bytes.TrimSpace(item), `"`)))
-		if err != nil {
-			return err
-		}
-		*vs = append(*vs, math.Float64frombits(bits))
-	}
-	return nil
+func (vs *jsonValues) UnmarshalJSON(b []byte) (err error) {
+	s := jsonScanner{cursor: cursor{text: view(b)}}
+	*vs, err = s.values((*vs)[:0])
+	return err
 }
 
 // parseValue returns a value's bits.
@@ -176,12 +153,14 @@ func parseValue(s string) (uint64, error) {
 		}
 		return bits, nil
 	}
-	v, err := strconv.ParseFloat(s, 64)
+	v, err := decimal.ParseFloat(s)
 	if err != nil {
-		return 0, fmt.Errorf("the value %.100q is not a number", s)
+		return 0, errNotNumber(s)
 	}
 	return math.Float64bits(v), nil
 }
+
+func errNotNumber(value string) error { return fmt.Errorf("the value %.100q is not a number", value) }
 
 // ParseJSONLines reads lines as WriteJSONLines and VictoriaMetrics write them and
 // hands the samples to emit batch by batch; a batch is valid until emit returns.
@@ -199,26 +178,28 @@ func ParseJSONLinesLimit(r io.Reader, limit int, emit func(*model.Batch) error) 
 }
 
 func parseJSONLines(r io.Reader, limit int, out *textBatch) error {
-	in := &recordReader{r: r, budget: out.budget, limit: int64(limit), memory: func(size int64) int64 { return min(2*size, maxLine) }}
+	in := out.recordReader(r, int64(limit), func(size int64) int64 { return min(2*size, maxLine) })
+	out.keys.keepsLast = true
+
+	var scanner jsonScanner
 	var reserved int64
-	lines := in.lines()
-	for no := 1; lines.Scan() && lines.Err() == nil; no++ {
-		text := bytes.TrimSpace(lines.Bytes())
-		if err := cmp.Or(in.next(), out.budget.grow(&reserved, lineMemory(text))); err != nil {
+	for in.scan() {
+		text := bytes.TrimSpace(model.KeyBytes(in.line))
+		if err := cmp.Or(in.endRecord(), out.budget.grow(&reserved, lineMemory(text))); err != nil {
 			return err
 		}
 		if len(text) == 0 {
 			continue
 		}
-		line, err := readLine(text)
-		if err != nil {
-			return fmt.Errorf("line %d: %w: %w", no, ErrMalformed, err)
+
+		if err := scanner.scan(view(text)); err != nil {
+			return fmt.Errorf("line %d: %w: %w", in.number, ErrMalformed, err)
 		}
-		if err := line.addTo(out); err != nil {
-			return fmt.Errorf("line %d: %w", no, err)
+		if err := scanner.line.addTo(out, scanner.labels); err != nil {
+			return fmt.Errorf("line %d: %w", in.number, err)
 		}
 	}
-	if err := scanError(lines.Err(), int64(limit)); err != nil {
+	if err := in.err(); err != nil {
 		return err
 	}
 	return out.finish()
@@ -232,83 +213,11 @@ func lineMemory(text []byte) int64 {
 	return max(int64(len(text)), perComma*count(",")+perQuote*count(`"`)+perBrace*count("{")+perNull*count("null"))
 }
 
-// lineForm is the remedy for JSON of another form.
-const lineForm = `expected one object per line, such as {"metric":{"__name__":"up","job":"a"},"values":[1],"timestamps":[1700000000000]}, with timestamps in integer milliseconds`
+// nonFiniteWords are the values that Python and VictoriaMetrics write without quotes, although JSON does not allow that. It is
+// never modified.
+var nonFiniteWords = [...]string{"NaN", "Infinity", "+Infinity", "-Infinity", "Inf", "+Inf", "-Inf"}
 
-// readLine decodes a line that is not empty.
-func readLine(text []byte) (line jsonLine, err error) {
-	if !utf8.Valid(text) { // encoding/json would put other letters into the labels
-		return line, textfile.ErrEncoding
-	}
-	if plain, ok := readPlainLine(text); ok {
-		return plain, nil
-	}
-
-	err = decodeJSON(text, &line)
-	if isSyntaxError(err) {
-		line = jsonLine{}
-		err = decodeJSON(quoteNumbers(text), &line)
-	}
-
-	if err != nil {
-		err = explainDecodeError(err)
-	} else if line.Timestamps == nil && line.Histograms == nil && line.Exemplars == nil {
-		err = errors.New("timestamps are missing")
-	} else if slices.Contains(line.Timestamps, 0) && nullTimestamp.Match(text) {
-		err = errors.New("a timestamp is null")
-	}
-	if err == nil {
-		err = checkFields(text, jsonLineFields)
-	}
-	if err != nil {
-		return line, fmt.Errorf("%w: %s", err, lineForm)
-	}
-	return line, nil
-}
-
-var jsonLineFields, adapterFields = jsonNames[jsonLine](), jsonNames[adapterSample]()
-
-// jsonNames returns the JSON keys of the struct T.
-func jsonNames[T any]() (names []string) {
-	for f := range reflect.TypeFor[T]().Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		names = append(names, name)
-	}
-	return names
-}
-
-// checkFields rejects a JSON object with a key that is not in names. If such a key has labels,
-// ignoring it would merge series. Unlike a json.Decoder, checkFields does not copy the object.
-func checkFields(object []byte, names []string) error {
-	var text []byte // the last string
-	for i, depth := 0, 0; i < len(object); i++ {
-		switch object[i] {
-		case '{':
-			depth++
-		case '}':
-			depth--
-		case '"':
-			start := i + 1
-			for i = start; i < len(object) && object[i] != '"'; i++ {
-				if object[i] == '\\' {
-					i++
-				}
-			}
-			text = object[start:min(i, len(object))]
-		case ':':
-			if depth == 1 && !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, view(text)) }) {
-				return fmt.Errorf("unknown field %.100q", text)
-			}
-		}
-	}
-	return nil
-}
-
-// nullTimestamp matches a timestamp that encoding/json would read as 0.
-var nullTimestamp = regexp.MustCompile(`"timestamps"\s*:\s*\[[^\]]*null`)
-
-// quoteNumbers puts quotes around NaN and the infinities, which Python and VictoriaMetrics write
-// without quotes although JSON does not allow that.
+// quoteNumbers puts quotes around nonFiniteWords.
 func quoteNumbers(text []byte) []byte {
 	out := make([]byte, 0, len(text))
 	for inString := false; len(text) > 0; {
@@ -319,7 +228,7 @@ func quoteNumbers(text []byte) []byte {
 		case inString && c == '\\':
 			n = min(2, len(text))
 		case !inString && (c == 'N' || c == 'I' || c == '+' || c == '-'):
-			for _, word := range [...]string{"NaN", "Infinity", "+Infinity", "-Infinity", "Inf", "+Inf", "-Inf"} {
+			for _, word := range nonFiniteWords {
 				if rest, ok := bytes.CutPrefix(text, []byte(word)); ok {
 					out = append(append(append(out, '"'), word...), '"')
 					text, n = rest, 0
@@ -332,14 +241,17 @@ func quoteNumbers(text []byte) []byte {
 	return out
 }
 
-func (l *jsonLine) addTo(out *textBatch) error {
+// addTo adds the line to a batch. ls takes the place of l.Metric.
+func (l *jsonLine) addTo(out *textBatch, ls []labels.Label) error {
 	if len(l.Values) != len(l.Timestamps) || (len(l.Starts) > 0 && len(l.Starts) != len(l.Timestamps)) {
 		return fmt.Errorf("%w: the arrays differ in length: %d values, %d timestamps, %d start timestamps", ErrMalformed, len(l.Values), len(l.Timestamps), len(l.Starts))
 	}
 	if d := l.Downsampled; d != nil && (len(l.Values) == 0 || len(d.Dropped) != len(l.Values) || len(d.Excess) != len(l.Values)) {
 		return fmt.Errorf("%w: downsampled must have one dropped and one excess per value", ErrMalformed)
 	}
-	if l.Metric[metricName] == "" {
+
+	name := lastMetricName(ls)
+	if name == "" {
 		return fmt.Errorf("%w: the metric name is missing", ErrMalformed)
 	}
 	if len(l.Values)+len(l.Histograms)+len(l.Exemplars) == 0 {
@@ -349,14 +261,13 @@ func (l *jsonLine) addTo(out *textBatch) error {
 	if err != nil {
 		return err
 	}
-	ls, err := labelsOfMap(l.Metric)
-	if err != nil {
+	if err := checkLabelBytes(ls); err != nil {
 		return err
 	}
 	if err := out.budget.expand(costSample*int64(len(l.Values)) + costHistogram*int64(len(l.Histograms))); err != nil {
 		return err
 	}
-	if err := l.addTemporality(out); err != nil {
+	if err := l.addTemporality(out, name); err != nil {
 		return err
 	}
 	if ok, err := out.begin(ls); !ok {
@@ -413,11 +324,11 @@ func (l *jsonLine) sampleTemporality() (temporality.Kind, error) {
 
 // addTemporality adds the entries that record the temporality of the line's metric. Unlike
 // temporality.DeltaType, they can be forwarded with remote write.
-func (l *jsonLine) addTemporality(out *textBatch) error {
+func (l *jsonLine) addTemporality(out *textBatch, name string) error {
 	if l.Temporality == "" {
 		return nil
 	}
-	family := FamilyName(l.Metric[metricName], "histogram")
+	family := FamilyName(strings.Clone(name), "histogram") // The batch outlives the line.
 	entry := model.Metadata{Metric: temporality.DeltaKey(family), Type: temporality.UnknownType}
 	switch l.Temporality {
 	case onlyDeltas:
@@ -455,7 +366,7 @@ func (t *textBatch) addHistograms(messages []jsonHistogram, kind temporality.Kin
 		h := &d.batch.Hist[last]
 		h.ST = temporality.Record(kind, h.T, h.ST)
 		if err := validate(h); err != nil {
-			t.reject(t.key, errHistogram(h, err))
+			t.reject(t.key.bytes, errHistogram(h, err))
 			d.batch.Hist = d.batch.Hist[:last]
 		}
 	}
@@ -473,25 +384,43 @@ func (t *textBatch) addExemplars(list []jsonExemplar) error {
 		if e.Timestamp == nil {
 			return fmt.Errorf("%w: an exemplar has no timestamp", ErrMalformed)
 		}
-		ls, err := labelsOfMap(e.Labels)
-		if err := cmp.Or(err, t.budget.expand(costExemplar)); err != nil {
+		ls := labelsOfMap(e.Labels)
+		if err := cmp.Or(checkLabelBytes(ls), t.budget.expand(costExemplar)); err != nil {
 			return fmt.Errorf("exemplar: %w", err)
 		}
-		key := model.AppendKey(nil, ls)
+		key := exemplarKey(ls)
 		t.d.batch.Exemplars = append(t.d.batch.Exemplars, model.Exemplar{T: *e.Timestamp, Value: float64(e.Value), Labels: key})
 		t.size += len(key)
 	}
 	return nil
 }
 
-// labelsOfMap checks the size first, because labels.FromMap panics on very long labels.
-func labelsOfMap(m map[string]string) (labels.Labels, error) {
-	size := 0
+func labelsOfMap(m map[string]string) []labels.Label {
+	ls := make([]labels.Label, 0, len(m))
 	for name, value := range m {
-		size += len(name) + len(value)
+		ls = append(ls, labels.Label{Name: name, Value: value})
+	}
+	return ls
+}
+
+// lastMetricName returns the metric name of a JSON object, in which the last of several equal keys applies.
+func lastMetricName(ls []labels.Label) string {
+	for _, l := range slices.Backward(ls) {
+		if l.Name == metricName {
+			return l.Value
+		}
+	}
+	return ""
+}
+
+// checkLabelBytes rejects labels that are too long to be stored, before they are copied.
+func checkLabelBytes(ls []labels.Label) error {
+	size := 0
+	for _, l := range ls {
+		size += len(l.Name) + len(l.Value)
 	}
 	if size > model.MaxLabels {
-		return labels.EmptyLabels(), fmt.Errorf("%w: the label set is %d bytes, more than the maximum of %d", ErrTooLarge, size, model.MaxLabels)
+		return fmt.Errorf("%w: the label set is %d bytes, more than the maximum of %d", ErrTooLarge, size, model.MaxLabels)
 	}
-	return labels.FromMap(m), nil
+	return nil
 }

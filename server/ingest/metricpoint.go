@@ -9,12 +9,19 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// textSample is a line of a text format.
+// textSample is a line of a text format, without its labels.
 type textSample struct {
-	labels   labels.Labels
 	t        int64
 	v        float64
 	exemplar *model.Exemplar // may be nil
+
+	hasTime, exemplarHasTime bool
+}
+
+// heldSample is a sample of a metricPoint.
+type heldSample struct {
+	textSample
+	key seriesKey
 }
 
 // metricPoint holds back the samples of one OpenMetrics metric until its _created line, which usually follows them. A batch
@@ -22,16 +29,25 @@ type textSample struct {
 type metricPoint struct {
 	starttime.Point
 	start   int64 // as stored; 0 before the _created line
-	samples []textSample
-	bytes   int // of samples
+	samples []heldSample
+	keys    []byte // of samples
+	bytes   int    // of samples
+	scratch seriesKey
 }
 
 // hold adds a sample, and reports whether there is capacity for more.
-func (m *metricPoint) hold(s textSample) (hasCapacity bool) {
+func (m *metricPoint) hold(keys *keyBuilder, ls []labels.Label, s *textSample) (hasCapacity bool) {
 	const sampleBytes = 128 // without labels
 
-	m.samples = append(m.samples, s)
-	m.bytes += sampleBytes + int(s.labels.ByteSize())
+	from := len(m.keys)
+	held := heldSample{textSample: *s}
+	keys.build(&m.scratch, ls)
+	m.keys = append(m.keys, m.scratch.bytes...)
+	held.key = m.scratch
+	held.key.bytes = m.keys[from:]
+	m.samples = append(m.samples, held)
+
+	m.bytes += sampleBytes + len(held.key.bytes)
 	if s.exemplar != nil {
 		m.bytes += len(s.exemplar.Labels)
 	}
@@ -40,7 +56,13 @@ func (m *metricPoint) hold(s textSample) (hasCapacity bool) {
 
 // release adds the held samples to a batch.
 func (m *metricPoint) release(out *textBatch) error {
-	for _, s := range m.samples {
+	if len(m.samples) == 0 {
+		return nil
+	}
+
+	for i := range m.samples {
+		s := &m.samples[i]
+		out.key.set(&s.key)
 		if err := s.addTo(out, m.start); err != nil {
 			return err
 		}
@@ -48,6 +70,7 @@ func (m *metricPoint) release(out *textBatch) error {
 
 	clear(m.samples)
 	m.samples = m.samples[:0]
+	m.keys = m.keys[:0]
 	m.bytes = 0
 	return nil
 }
@@ -58,9 +81,9 @@ func (m *metricPoint) end(out *textBatch) error {
 	return m.release(out)
 }
 
-// addTo adds the sample to a batch, with a start timestamp as it is stored.
+// addTo adds the sample to the series out.key, with a start timestamp as it is stored.
 func (s *textSample) addTo(out *textBatch, start int64) error {
-	if ok, err := out.begin(s.labels); !ok {
+	if ok, err := out.beginKey(); !ok {
 		return err
 	}
 

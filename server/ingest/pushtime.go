@@ -32,7 +32,10 @@ func newPushTimeSeries(within *scope.Scope) *pushTimeSeries {
 
 // setPathLabels sets the labels that a text adds to every series.
 func (s *pushTimeSeries) setPathLabels(out *textBatch) {
-	s.key = out.appendKey(nil, labels.FromStrings(metricName, pushgroups.TimeMetric))
+	var key seriesKey
+	out.keys.build(&key, []labels.Label{{Name: metricName, Value: pushgroups.TimeMetric}})
+	s.key = key.bytes
+
 	for _, m := range slices.Concat(slices.Concat(s.scope.Unions()...)...) {
 		if s.value(m.Name) == "" {
 			s.inBody[m.Name] = ""

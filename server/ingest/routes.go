@@ -48,7 +48,7 @@ func (h *Handler) importRoutes() []routing.Route {
 		Methods: []string{"POST", "PUT"}, Path: pathImport,
 		Summary: "Import samples in a text format",
 		Params:  "format extra_label timestamp", Body: routing.PlainText,
-		Handler: h.importText,
+		Handler: h.importText, PoolBody: true,
 	}
 	return declare(text, text.Alias(pathImportPrometheus, "Alias of /api/v1/import"))
 }
@@ -59,7 +59,7 @@ func (h *Handler) influxRoutes() []routing.Route {
 			Methods: []string{"POST", "PUT"}, Path: path,
 			Summary: summary,
 			Params:  params + " extra_label", Body: routing.PlainText,
-			Handler: h.writeLineProtocol, Finish: influxhttp.Finish,
+			Handler: h.writeLineProtocol, PoolBody: true, Finish: influxhttp.Finish,
 		}
 	}
 	statement := func(methods []string, path, summary string) routing.Route {
@@ -96,7 +96,7 @@ func (h *Handler) pushRoutes() (routes []routing.Route) {
 				Summary: at.push + ". grouping is the job name, followed by any /label/value pairs",
 				Params:  "extra_label timestamp", Body: routing.PlainText,
 				Status:  200,
-				Handler: h.push,
+				Handler: h.push, PoolBody: true,
 			}
 			remove := routing.Route{
 				Methods: []string{"DELETE"}, Path: path,

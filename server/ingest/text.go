@@ -23,24 +23,16 @@ const (
 	lineMemoryPerByte = 24
 )
 
-// extraLabel is a label that a URL parameter adds to every series.
-type extraLabel struct {
-	labels.Label
-	// override replaces the series' own label of that name, or removes it if Value is empty.
-	override bool
-}
-
 // textBatch collects the samples of a text and emits them in batches.
 type textBatch struct {
 	d          *decoder
 	emit       func(*model.Batch) error
 	reject     func(key []byte, reason error) // called for invalid series, which are skipped
 	budget     *budget
-	extra      []extraLabel // sorted by name, without duplicates
-	collisions *collisions  // nil if they are not checked
+	keys       keyBuilder
+	collisions *collisions // nil if they are not checked
 
-	key   []byte            // of the current series
-	input uint64            // hash of the current series as sent, if collisions are checked
+	key   seriesKey         // of the current series
 	start model.BatchSeries // the ends of the columns when the current series began
 	size  int               // bytes of the batch's labels, histograms and metadata
 	bad   BadLines
@@ -52,83 +44,58 @@ type textBatch struct {
 func newTextBatch(emit func(*model.Batch) error) *textBatch {
 	t := &textBatch{d: &decoder{}, emit: emit}
 	t.reject = func(key []byte, reason error) { t.bad.add(fmt.Errorf("series %s: %w", keyText(key), reason)) }
-	t.d.reset(0)
 	return t
+}
+
+// newTextBatch returns a textBatch that stores its samples within the limits of the request. The caller must pass its
+// decoder to Handler.release.
+func (r *Request) newTextBatch() *textBatch {
+	return &textBatch{d: r.h.decoders.Get(), emit: r.store, reject: r.Reject, budget: &r.budget}
 }
 
 // lineReader returns a reader for a format that has one line per sample or point.
 func (t *textBatch) lineReader(r io.Reader) *recordReader {
-	return &recordReader{r: r, budget: t.budget, limit: maxTextLine, memory: func(size int64) int64 { return lineMemoryPerByte * size }}
+	return t.recordReader(r, maxTextLine, func(size int64) int64 { return lineMemoryPerByte * size })
 }
 
-// begin makes ls the current series. If it returns true, the caller adds samples and then calls end.
+// begin makes the series with some labels the current one. If it returns true, the caller adds samples and then calls end.
 // A series with invalid labels or without a metric name is rejected.
-func (t *textBatch) begin(ls labels.Labels) (ok bool, err error) {
-	if t.key = t.appendKey(t.key[:0], ls); t.collisions != nil {
-		t.input = ls.Hash()
-	}
+func (t *textBatch) begin(ls []labels.Label) (ok bool, err error) {
+	t.keys.build(&t.key, ls)
 	return t.beginKey()
 }
 
-// beginKey is begin for the series in t.key, which includes the extra labels.
+// beginKey is begin for the series in t.key.
 func (t *textBatch) beginKey() (ok bool, err error) {
-	size := 0
-	for _, x := range t.extra {
-		size += labelSize(x.Name, x.Value)
+	if size := t.keys.extraSize; size > 0 {
+		if err := t.budget.expand(size); err != nil {
+			return false, err
+		}
 	}
-	if err := t.budget.expand(int64(size)); err != nil {
-		return false, err
-	}
-	t.start = t.d.begin()
-	if n := len(t.d.batch.Series); n > 0 && bytes.Equal(t.d.batch.Series[n-1].Key, t.key) {
-		return true, nil
-	}
-	invalid := model.CheckKey(t.key)
-	if !hasName(t.key) {
-		invalid = errNoName()
-	}
-	if invalid != nil {
-		t.reject(t.key, invalid)
+	if t.key.invalid != nil {
+		t.reject(t.key.bytes, t.key.invalid)
 		return false, t.budget.expand(costRejection)
 	}
-	t.addSeries()
-	return true, nil
-}
 
-// appendKey appends the key that has ls and the extra labels.
-func (t *textBatch) appendKey(key []byte, ls labels.Labels) []byte {
-	add := func(l labels.Label) {
-		if l.Value != "" {
-			key = model.AppendKeyLabel(key, l.Name, l.Value)
-		}
+	if n := len(t.d.batch.Series); n > 0 && bytes.Equal(t.d.batch.Series[n-1].Key, t.key.bytes) {
+		t.start = t.d.begin()
+	} else {
+		t.addSeries()
 	}
-	extra := t.extra
-	ls.Range(func(l labels.Label) {
-		for ; len(extra) > 0 && extra[0].Name <= l.Name; extra = extra[1:] {
-			if x := extra[0]; x.Name != l.Name {
-				add(x.Label)
-			} else if x.override || l.Value == "" {
-				l = x.Label
-			}
-		}
-		add(l)
-	})
-	for _, x := range extra {
-		add(x.Label)
-	}
-	return key
+	return true, nil
 }
 
 func (t *textBatch) addSeries() {
 	t.start = t.d.begin()
-	t.start.Key = append(t.d.allocate(len(t.key)), t.key...)
+	t.start.Key = append(t.d.allocate(len(t.key.bytes)), t.key.bytes...)
 	t.d.batch.Series = append(t.d.batch.Series, t.start)
-	t.size += len(t.key)
+	t.size += len(t.key.bytes)
 }
 
 // end closes the current series, and emits the batch if it is full.
 func (t *textBatch) end() error {
-	if t.closeSeries(); t.collisions != nil {
+	t.closeSeries()
+	if t.collisions != nil {
 		if err := t.collisions.check(t); err != nil {
 			return err
 		}
@@ -169,7 +136,7 @@ func (t *textBatch) split() error {
 		return err
 	}
 	t.addSeries()
-	return t.budget.expand(int64(len(t.key)))
+	return t.budget.expand(int64(len(t.key.bytes)))
 }
 
 func (t *textBatch) flushIfFull() error {

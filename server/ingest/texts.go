@@ -193,13 +193,16 @@ func (r *Request) loadNaming(p *textParams) (err error) {
 // validateLines parses line protocol without storing it. It has its own budget, so that the body is
 // not charged twice.
 func (r *Request) validateLines(body []byte, p *textParams) error {
-	trial, out := r.h.newRequest(r.Context(), body), newTextBatch(func(*model.Batch) error { return nil })
+	trial := r.h.newRequest(r.Context(), body)
 	defer trial.budget.release()
 	in, err := trial.openText(body)
 	if err != nil {
 		return err
 	}
-	out.budget = &trial.budget
+
+	out := trial.newTextBatch()
+	defer r.h.release(out.d)
+	out.emit = func(*model.Batch) error { return nil }
 	return newLineParser(p.TextOptions, p.naming, out).parse(in)
 }
 
@@ -210,13 +213,13 @@ func (r *Request) storeParsed(p *textParams, parse func(*textBatch) error) error
 	}
 
 	r.assignedTimestamp = p.DefaultTimestamp
-	out := newTextBatch(r.store)
-	out.budget = &r.budget
-	out.extra = p.extraLabels(p.naming, p.overrides)
-	out.reject = r.Reject
+	out := r.newTextBatch()
+	defer r.h.release(out.d)
+	out.keys.setExtra(p.extraLabels(p.naming, p.overrides))
 	if len(p.overrides) > 0 || p.Format == LineProtocol {
-		out.collisions = &collisions{seed: r.h.seed, seen: map[uint64]seriesRange{}}
+		out.collisions = newCollisions(r.h.seed, &out.d.ranges)
 	}
+
 	err := parse(out)
 	if errors.Is(err, ErrMalformed) {
 		r.h.metrics.malformed.Inc()
@@ -232,9 +235,13 @@ func (r *Request) parseText(body []byte, p *textParams, out *textBatch) error {
 	}
 	var start []byte
 	if o.Format == "" {
-		if start, err = io.ReadAll(io.LimitReader(in, batchBytes)); err != nil {
+		buffer := bytes.NewBuffer(out.d.body[:0])
+		if _, err := buffer.ReadFrom(io.LimitReader(in, batchBytes)); err != nil {
 			return err
 		}
+		start = buffer.Bytes()
+		out.d.body = start
+
 		if o.Format, err = Guess(start); err != nil {
 			return fmt.Errorf("%w: %w", ErrMalformed, err)
 		}
@@ -258,11 +265,11 @@ func (r *Request) parseText(body []byte, p *textParams, out *textBatch) error {
 }
 
 // ignoreStringField reports a string field. It is not an error, because Telegraf sends some by default.
-func (r *Request) ignoreStringField(name []byte) {
+func (r *Request) ignoreStringField(name string) {
 	r.stringFields++
 	r.h.metrics.stringFields.Inc()
 	r.h.stringsLogged.Do(func() {
 		r.h.o.Logger.WarnContext(r.Context(), "InfluxDB string fields are not stored; to keep one, send it as a number, "+
-			"or as a tag of a numeric field (logged once)", "field", string(shorten(name)))
+			"or as a tag of a numeric field (logged once)", "field", string(shorten([]byte(name))))
 	})
 }

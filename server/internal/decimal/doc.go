@@ -1,4 +1,4 @@
-// Package decimal formats numbers with the same text as strconv, in two thirds to a quarter of the time for the values that
-// samples usually have.
-// All functions append to the caller's buffer, keep nothing, and are safe for concurrent use.
+// Package decimal formats and parses numbers with the same results as strconv, in two thirds to a quarter of the time for the
+// values that samples usually have.
+// The functions keep nothing, and are safe for concurrent use. Those that format append to the caller's buffer.
 package decimal

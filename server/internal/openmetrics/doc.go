@@ -1,3 +1,3 @@
-// Package openmetrics corrects the results of Prometheus' OpenMetrics parser, for both ingestion and scraping. Its
-// functions do not modify their arguments, and are safe for concurrent use.
+// Package openmetrics has the rules of OpenMetrics and the Prometheus text format that ingestion, scraping and federation
+// share: names, numbers and escape sequences. Its functions keep nothing, and are safe for concurrent use.
 package openmetrics

@@ -2,14 +2,9 @@ package scrapepage
 
 import (
 	"bytes"
-	"math"
-	"strconv"
 
-	"github.com/prometheus/prometheus/model/value"
+	"github.com/strandline-db/strandline/server/internal/openmetrics"
 )
-
-// maxDigits is the length up to which every decimal integer fits in an int64.
-const maxDigits = 18
 
 // point is the value of a line and its optional timestamps.
 type point struct {
@@ -31,45 +26,14 @@ func parsePoint(text []byte, f format) (p point, ok bool) {
 			return p, false
 		}
 	}
-	p.value, ok = parseFloat(number)
+	p.value, ok = openmetrics.ParseFloat(asString(number))
 	return p, ok
 }
 
 // parseTime parses milliseconds in the Prometheus format, and seconds in OpenMetrics.
 func parseTime(text []byte, f format) (int64, bool) {
 	if f == formatText {
-		return parseDigits(text)
+		return openmetrics.ParseMilliseconds(asString(text))
 	}
-	seconds, ok := parseFloat(text)
-	return int64(seconds * 1000), ok && !math.IsNaN(seconds) && !math.IsInf(seconds, 0)
-}
-
-func parseDigits(text []byte) (n int64, ok bool) {
-	if len(text) == 0 || len(text) > maxDigits {
-		return 0, false
-	}
-	for _, c := range text {
-		digit := c - '0'
-		if digit > 9 {
-			return 0, false
-		}
-		n = 10*n + int64(digit)
-	}
-	return n, true
-}
-
-func parseFloat(text []byte) (float64, bool) {
-	if n, ok := parseDigits(text); ok {
-		return float64(n), true // rounds to the nearest value, as strconv does
-	}
-	for _, c := range text {
-		if c == '_' || c == 'p' || c == 'P' { // strconv accepts hexadecimal floats, and the formats do not
-			return 0, false
-		}
-	}
-	v, err := strconv.ParseFloat(asString(text), 64)
-	if math.IsNaN(v) {
-		v = math.Float64frombits(value.NormalNaN)
-	}
-	return v, err == nil
+	return openmetrics.ParseSeconds(asString(text))
 }

@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/influxdata/line-protocol/v2/lineprotocol"
-
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -256,7 +254,7 @@ func (p *influxParser) rejectPoints(bad *ingest.BadLines) error {
 
 // explain removes the line number from an error of the parser, because it is relative to the point.
 func (s pointSpan) explain(err error) error {
-	if syntax, ok := errors.AsType[*lineprotocol.DecodeError](err); ok {
+	if syntax, ok := errors.AsType[*ingest.SyntaxError](err); ok {
 		err = syntax.Err
 	}
 	if s.lastLine > s.firstLine {
