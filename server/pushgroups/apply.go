@@ -108,21 +108,33 @@ func (s *Service) changeRecords(ctx context.Context, change *model.RecordChange)
 
 // endedKeys returns the stored keys that only the previous groups have, except those that the push has sent with timestamps.
 func endedKeys(p *Push, previous []*group, next *group, keys keyMapper) (ended [][]byte) {
-	seen := map[string]bool{}
-	for i := range next.series {
-		seen[string(keys.storedKey(next, &next.series[i]))] = true
-	}
-
+	var seen map[string]bool // Most pushes repeat all series, and never need it.
 	for _, g := range previous {
 		for i := range g.series {
-			key := keys.storedKey(g, &g.series[i])
-			if key != nil && !seen[string(key)] && !p.timed[model.HashKey(g.series[i].key)] {
+			x := &g.series[i]
+			if g.Scope == next.Scope && p.has(x.key) {
+				continue
+			}
+			if seen == nil {
+				seen = storedKeys(next, keys)
+			}
+
+			key := keys.storedKey(g, x)
+			if key != nil && !seen[string(key)] && !p.timed[model.HashKey(x.key)] {
 				seen[string(key)] = true
 				ended = append(ended, key)
 			}
 		}
 	}
 	return ended
+}
+
+func storedKeys(g *group, keys keyMapper) map[string]bool {
+	stored := make(map[string]bool, len(g.series))
+	for i := range g.series {
+		stored[string(keys.storedKey(g, &g.series[i]))] = true
+	}
+	return stored
 }
 
 func markStale(keys [][]byte, t int64) *model.Batch {

@@ -1,10 +1,14 @@
 package pushgroups
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
+	"unsafe"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -33,12 +37,14 @@ const (
 
 // Push collects the samples of one request. It uses bounded memory.
 type Push struct {
-	mode     Mode
-	sender   Sender
-	grouping labels.Labels
-	at       int64
+	mode        Mode
+	sender      Sender
+	grouping    labels.Labels
+	groupingKey []byte // the same labels
+	at          int64
 
 	series   []series
+	keys     []byte         // of series
 	position map[string]int // in series, by key
 	bytes    int            // of series
 	tooLarge bool
@@ -63,8 +69,8 @@ func NewPush(mode Mode, by Sender, grouping map[string]string, at int64) *Push {
 		}
 	}
 
-	return &Push{mode: mode, sender: by, grouping: all.Labels(), at: at,
-		position: map[string]int{}, names: map[uint64]bool{}, timed: map[uint64]bool{}}
+	ls := all.Labels()
+	return &Push{mode: mode, sender: by, grouping: ls, groupingKey: model.AppendKey(nil, ls), at: at, names: map[uint64]bool{}, timed: map[uint64]bool{}}
 }
 
 // Add copies the samples of a batch that have the timestamp of the push. Others describe their own time, so they are not repeated.
@@ -81,14 +87,34 @@ func (p *Push) Add(b *model.Batch) {
 		}
 	}
 
-	for _, s := range b.Series {
-		x, isCurrent := p.currentValue(b, s)
-		x.key = p.withGroupingLabels(s.Key)
-		remember(p.names, []byte(x.name()))
-		if isCurrent {
+	if p.position == nil {
+		expected := min(len(b.Series), maxGroupSeries) + 1 // with TimeMetric
+		p.position = make(map[string]int, expected)
+		p.series = make([]series, 0, expected)
+	}
+
+	size := 0
+	for i := range b.Series {
+		size += len(b.Series[i].Key)
+	}
+	p.keys = slices.Grow(p.keys, min(size, maxGroupBytes))
+
+	var previousName []byte
+	for i := 0; i < len(b.Series) && !p.tooLarge; i++ {
+		s := &b.Series[i]
+		if name := model.KeyValue(s.Key, commonmodel.MetricNameLabel); !bytes.Equal(name, previousName) {
+			remember(p.names, name)
+			previousName = name
+		}
+
+		keys := p.appendWithGroupingLabels(p.keys, s.Key)
+		key := slices.Clip(keys[len(p.keys):])
+		if x, isCurrent := p.currentValue(b, s); isCurrent {
+			x.key = key
+			p.keys = keys
 			p.put(x)
 		} else {
-			remember(p.timed, x.key)
+			remember(p.timed, key)
 		}
 	}
 }
@@ -101,7 +127,7 @@ func remember(set map[uint64]bool, text []byte) {
 }
 
 // currentValue returns the sample of a series that has the timestamp of the push.
-func (p *Push) currentValue(b *model.Batch, s model.BatchSeries) (x series, found bool) {
+func (p *Push) currentValue(b *model.Batch, s *model.BatchSeries) (x series, found bool) {
 	for k := s.From; k < s.To; k++ {
 		if b.T[k] == p.at {
 			x = series{pushedAt: p.at, start: b.StartAt(k), value: b.V[k]}
@@ -117,16 +143,26 @@ func (p *Push) currentValue(b *model.Batch, s model.BatchSeries) (x series, foun
 	return x, found
 }
 
-// withGroupingLabels returns a copy of a key that has the labels of the sender's scope. The series then stays the same if
-// a sender with another scope continues the group.
-func (p *Push) withGroupingLabels(key []byte) []byte {
-	all := labels.NewBuilder(model.KeyLabels(key))
-	p.grouping.Range(func(l labels.Label) {
-		if all.Get(l.Name) == "" {
-			all.Set(l.Name, l.Value)
+// appendWithGroupingLabels appends a key with the grouping labels that it lacks, which are those of the sender's scope. The
+// series then stays the same if a sender with another scope continues the group.
+func (p *Push) appendWithGroupingLabels(dst, key []byte) []byte {
+	unread := key
+	for added := p.groupingKey; len(added) > 0; {
+		name, _, nextAdded, _ := model.NextKeyLabel(added)
+		own, _, nextOwn, ok := model.NextKeyLabel(unread)
+		for ok && bytes.Compare(own, name) < 0 {
+			unread = nextOwn
+			own, _, nextOwn, ok = model.NextKeyLabel(unread)
 		}
-	})
-	return model.AppendKey(nil, all.Labels())
+
+		if !bytes.Equal(own, name) {
+			dst = append(dst, key[:len(key)-len(unread)]...)
+			dst = append(dst, added[:len(added)-len(nextAdded)]...)
+			key = unread
+		}
+		added = nextAdded
+	}
+	return append(dst, key...)
 }
 
 func (p *Push) put(x series) {
@@ -140,8 +176,14 @@ func (p *Push) put(x series) {
 		p.series[i] = x
 		return
 	}
-	p.position[string(x.key)] = len(p.series)
+	p.position[unsafe.String(unsafe.SliceData(x.key), len(x.key))] = len(p.series) // Keys never change.
 	p.series = append(p.series, x)
+}
+
+// has reports whether the push has a current value for a series.
+func (p *Push) has(key []byte) bool {
+	_, found := p.position[string(key)]
+	return found
 }
 
 // recordKey returns the key of the sender's own record. Other teams can have groups with the same labels.
@@ -166,7 +208,7 @@ func (p *Push) mayChange(g *group, keys keyMapper) bool {
 func (p *Push) result(previous []*group) *group {
 	next := &group{key: p.recordKey(), header: header{
 		Labels: p.grouping.Map(), Team: p.sender.Team, Scope: p.sender.Scope.String(), Share: p.sender.Share.Suffix(), PushedAt: p.at}}
-	next.series = append(next.series, p.series...)
+	next.series = slices.Clip(p.series)
 	if p.mode != ReplaceMetrics {
 		return next
 	}
@@ -174,8 +216,7 @@ func (p *Push) result(previous []*group) *group {
 	kept := map[string]bool{}
 	for _, g := range previous {
 		for _, x := range g.series {
-			_, isPushed := p.position[string(x.key)]
-			if !isPushed && !kept[string(x.key)] && !p.names[model.HashKey([]byte(x.name()))] {
+			if !p.has(x.key) && !kept[string(x.key)] && !p.names[model.HashKey(x.name())] {
 				kept[string(x.key)] = true
 				next.series = append(next.series, x)
 			}

@@ -101,10 +101,16 @@ func (g *group) change() (model.Change, error) {
 	}
 
 	g.Bytes = len(g.Scope) + labelBytes(g.Labels)
-	var body []byte
+	size := 0
+	for i := range g.series {
+		size += g.series[i].size()
+	}
+	g.Bytes += size
+
+	const usualLengthBytes = 3 // of the two variable fields
+	body := make([]byte, 0, size+usualLengthBytes*len(g.series))
 	for i := range g.series {
 		body = appendSeries(body, &g.series[i])
-		g.Bytes += g.series[i].size()
 	}
 
 	encoded, err := json.Marshal(&g.header)
@@ -164,7 +170,7 @@ func decodeGroup(record []byte) (*group, error) {
 		return nil, err
 	}
 
-	g := &group{header: h}
+	g := &group{header: h, series: make([]series, 0, max(0, min(h.Series, len(body)/fixedBytes))+1)}
 	for len(body) > 0 {
 		var x series
 		if x, body, err = decodeSeries(body); err != nil {

@@ -28,9 +28,9 @@ type series struct {
 // staleMarker returns the value that ends a series.
 func staleMarker() *series { return &series{value: math.Float64frombits(value.StaleNaN)} }
 
-func (x *series) name() string { return string(model.KeyValue(x.key, commonmodel.MetricNameLabel)) }
+func (x *series) name() []byte { return model.KeyValue(x.key, commonmodel.MetricNameLabel) }
 
-func isPushTime(x series) bool { return x.name() == TimeMetric }
+func isPushTime(x series) bool { return string(x.name()) == TimeMetric }
 
 // size returns the bytes that count toward the limits. It does not depend on a float value, so a repeated push needs no check.
 func (x *series) size() int { return fixedBytes + len(x.key) + len(x.histogram) }
