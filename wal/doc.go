@@ -11,7 +11,8 @@
 //  2. Concurrent appends are combined into one batch. The first caller to acquire the writer lock
 //     writes the batch for all waiting callers.
 //  3. Each batch contains its sequence number, its position and a CRC32C, so stale or misplaced
-//     bytes are never mistaken for it.
+//     bytes are never mistaken for it. The log keeps the position and CRC32C of each live entry in memory,
+//     so Get reads and verifies only that entry.
 //  4. Only one batch is in flight. A crash can therefore tear only the last batch, and Open
 //     truncates only the bytes after the last complete one.
 //  5. Corruption in an earlier batch is reported as a *CorruptionError. With Options.Quarantine,

@@ -44,7 +44,12 @@ type record struct {
 	kind  byte
 	entry Entry  // Stream and Index of every kind but value, which has no index
 	key   []byte // of a value; its bytes are entry.Data
+
+	encoded []byte // the whole record
+	offset  uint32 // in the body of the batch; set by eachRecord
 }
+
+func (r *record) checksum() uint32 { return crc32.Checksum(r.encoded, castagnoli) }
 
 func appendSegmentHeader(seq uint64) []byte {
 	b := make([]byte, segmentHeader)
@@ -129,25 +134,26 @@ func appendValue(dst []byte, s StreamID, key string, val []byte) []byte {
 // eachRecord decodes the body of a batch.
 func eachRecord(body []byte, fn func(*record) error) error {
 	var rec record
-	for len(body) > 0 {
-		rest, err := rec.decode(body)
-		if err != nil {
+	for offset := 0; offset < len(body); offset += len(rec.encoded) {
+		if err := rec.decode(body[offset:]); err != nil {
 			return err
 		}
+
+		rec.offset = uint32(offset)
 		if err := fn(&rec); err != nil {
 			return err
 		}
-		body = rest
 	}
 	return nil
 }
 
-func (r *record) decode(b []byte) (rest []byte, err error) {
+// decode reads the record at the start of b, which must not be empty.
+func (r *record) decode(b []byte) error {
 	*r = record{kind: b[0]}
 	d := varint.Reader{B: b[1:]}
 	stream := d.Uvarint()
 	if stream > 1<<32-1 {
-		return nil, errRecord
+		return errRecord
 	}
 	r.entry.Stream = StreamID(stream)
 	switch r.kind {
@@ -163,10 +169,12 @@ func (r *record) decode(b []byte) (rest []byte, err error) {
 		r.key = d.Take(d.Uvarint())
 		r.entry.Data = d.Take(d.Uvarint())
 	default:
-		return nil, fmt.Errorf("%w: kind %d", errRecord, r.kind)
+		return fmt.Errorf("%w: kind %d", errRecord, r.kind)
 	}
 	if d.Bad {
-		return nil, errRecord
+		return errRecord
 	}
-	return d.B, nil
+
+	r.encoded = b[:len(b)-len(d.B)]
+	return nil
 }

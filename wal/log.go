@@ -21,8 +21,6 @@ type Log struct {
 	dir  string
 	lock io.Closer
 
-	readBuffers sync.Pool // *[]byte for Get, which reads a batch of all streams for each entry
-
 	// The batch that gathers while another is being written.
 	mu struct {
 		sync.Mutex
@@ -163,9 +161,8 @@ func (p Pending) Wait() error { return p.l.await(p.b) }
 // Begin is Append's first half: the entries have their place, before all that comes later, and
 // reads don't see them until they are durable. Errors are those of what is asked; that of writing
 // comes from Wait. A stream's tail is one caller's affair: it waits for what it has begun before it
-// cuts or resets, and for these before it appends again. Otherwise an index could come twice in one
-// batch, which readers look for by its batch alone. Entries that are too many for one batch go into
-// several: after a crash the first may be there alone.
+// cuts or resets, and for these before it appends again. Entries that are too many for one batch
+// go into several: after a crash the first may be there alone.
 func (l *Log) Begin(entries []Entry) (Pending, error) {
 	if slices.ContainsFunc(entries, func(e Entry) bool { return e.size() > maxEntries }) {
 		return Pending{}, ErrTooLarge

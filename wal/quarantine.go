@@ -167,8 +167,8 @@ func (l *Log) heal() error {
 		switch s := l.st.streams[id]; {
 		case len(s.at) == 0 && s.base < s.last:
 			buf = appendControl(buf, kindReset, id, s.last)
-		case len(s.at) > 0 && s.at[0].index > s.base+1:
-			buf = appendControl(buf, kindFront, id, s.at[0].index-1)
+		case s.missingUpTo() > s.base:
+			buf = appendControl(buf, kindFront, id, s.missingUpTo())
 		}
 	}
 	if len(buf) == batchHeader {

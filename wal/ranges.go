@@ -98,7 +98,7 @@ func (l *Log) readRangesIn(seq uint64, cursors map[StreamID]*rangeCursor, fn fun
 		found := false
 		err = eachRecord(body, func(rec *record) error {
 			c := cursors[rec.entry.Stream]
-			if rec.kind != kindEntry || c == nil || rec.entry.Index != c.First || c.at.seq != seq || c.at.off != p.off {
+			if c == nil || !c.at.isOf(rec, seq, off) {
 				return nil
 			}
 			found = true

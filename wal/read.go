@@ -6,14 +6,12 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // Get returns the live entry at index, its Data freshly allocated; ErrNotFound if
-// there is none. It waits for no writer. It reads the batch that holds the entry: for
-// sequential reading use Replay.
+// there is none. It waits for no writer. It reads and verifies only the record of the entry.
 func (l *Log) Get(s StreamID, index uint64) (Entry, error) {
 	for {
 		l.stMu.RLock()
@@ -43,33 +41,25 @@ func (l *Log) get(s *stream, id StreamID, index uint64) (out Entry, err error) {
 	if !ok {
 		return out, fmt.Errorf("%w: stream %d contains entries %d to %d, but entry %d was requested", ErrNotFound, id, s.base+1, s.last, index)
 	}
-	buf, _ := l.readBuffers.Get().(*[]byte)
-	if buf == nil {
-		buf = new([]byte)
-	}
-	defer l.readBuffers.Put(buf)
-	r, err := openSegment(l.fs, l.dir, p.seq, *buf)
+
+	name := path.Join(l.dir, segmentName(p.seq))
+	f, err := l.fs.Open(name)
 	if err != nil {
 		return out, err
 	}
-	defer func() { *buf, err = r.buf, errors.Join(err, r.f.Close()) }()
-	r.off = int64(p.off)
-	body, _, off, err := r.next()
+	defer func() { err = errors.Join(err, f.Close()) }()
+
+	buf := make([]byte, p.size)
+	err = readFull(f, buf, int64(p.off)+batchHeader+int64(p.record))
+
+	var rec record
+	if err == nil && (rec.decode(buf) != nil || rec.checksum() != p.crc) {
+		err = errChecksum
+	}
 	if err != nil {
-		return out, &CorruptionError{Path: r.path, Offset: off, Err: err}
+		return out, &CorruptionError{Path: name, Offset: int64(p.off), Err: err}
 	}
-	found := false
-	err = eachRecord(body, func(rec *record) error {
-		if rec.kind == kindEntry && rec.entry.Stream == id && rec.entry.Index == index {
-			out, found = rec.entry, true
-			out.Data = slices.Clone(out.Data)
-		}
-		return nil
-	})
-	if err == nil && !found {
-		err = &CorruptionError{Path: r.path, Offset: off, Err: errRecord}
-	}
-	return out, err
+	return rec.entry, nil
 }
 
 // Replay calls fn with every live entry from from(stream) on, each stream in order
@@ -124,11 +114,11 @@ func (l *Log) replaySegment(seq uint64, upTo int64, buf []byte, from func(Stream
 			if rec.kind != kindEntry || e.Index < from(e.Stream) {
 				return nil
 			}
-			// A record is live if the state says that its index lies in this batch.
+			// A record is live if the state has its position.
 			l.stMu.RLock()
 			p, ok := l.st.streams[e.Stream].locate(e.Index)
 			l.stMu.RUnlock()
-			if !ok || p.seq != seq || int64(p.off) != off {
+			if !ok || !p.isOf(rec, seq, off) {
 				return nil
 			}
 			return fn(e)

@@ -102,7 +102,7 @@ func (s *Salvage) absorb(r *record, p position) {
 	}
 	switch r.kind {
 	case kindEntry:
-		s.at[id][i] = position{index: i, seq: p.seq, off: p.off}
+		s.at[id][i] = p
 		s.last[id] = i
 	case kindFront:
 		s.last[id] = max(s.last[id], i)
@@ -153,7 +153,7 @@ func (r *segmentReader) eachWhole(fn func(*record, position) error, batch func(*
 		}
 		batch(r, off, number)
 		if err := eachRecord(body, func(rec *record) error {
-			return fn(rec, position{index: rec.entry.Index, seq: r.seq, off: uint32(off)})
+			return fn(rec, position{seq: r.seq, off: uint32(off)})
 		}); err != nil {
 			return err
 		}

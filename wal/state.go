@@ -3,21 +3,27 @@ package wal
 import (
 	"maps"
 	"slices"
-	"sort"
 )
 
-// position says that a batch holds entries of a stream from index on.
+// position locates the record of an entry. It has a checksum of its own, so that the record can be read and verified without
+// the rest of its batch.
 type position struct {
-	index uint64
-	seq   uint64
-	off   uint32
-	size  uint32 // of the stream's entries in the batch, at most
+	seq    uint64 // of the segment
+	off    uint32 // of the batch in the segment
+	record uint32 // offset in the body of the batch
+	size   uint32 // upper bound for the size of the record
+	crc    uint32 // of the record
+}
+
+// isOf reports whether p is the position of a record in the batch at (seq, off).
+func (p position) isOf(r *record, seq uint64, off int64) bool {
+	return p.seq == seq && int64(p.off) == off && p.record == r.offset
 }
 
 // stream is what the log knows of one stream.
 type stream struct {
-	base, last uint64 // live entries are base+1 .. last
-	at         []position
+	base, last uint64     // live entries are base+1 .. last
+	at         []position // of the entries up to last, without gaps
 	values     map[string][]byte
 }
 
@@ -52,20 +58,18 @@ func (st *state) absorb(r *record, seq uint64, off int64) error {
 			}
 		}
 		s.last = i
-		if n := len(s.at); n == 0 || s.at[n-1].seq != seq || s.at[n-1].off != uint32(off) {
-			s.at = append(s.at, position{index: i, seq: seq, off: uint32(off)})
-		}
-		s.at[len(s.at)-1].size += uint32(r.entry.size())
+		s.at = append(s.at, position{seq: seq, off: uint32(off), record: r.offset, size: uint32(r.entry.size()), crc: r.checksum()})
 	case kindFront:
 		if s.base = max(s.base, i); s.base > s.last {
 			s.last = s.base // the entries between lay in segments that are gone
 		}
 		s.trim()
 	case kindBack:
-		s.last = min(s.last, i-1)
+		cut := s.last - min(s.last, i-1)
+		s.last -= cut
 		s.base = min(s.base, s.last) // lower only where the entries between lay in segments that are gone
-		n := sort.Search(len(s.at), func(k int) bool { return s.at[k].index > s.last })
-		s.at = slices.Clone(s.at[:n]) // a reader may hold the old one
+		kept := uint64(len(s.at)) - min(cut, uint64(len(s.at)))
+		s.at = slices.Clone(s.at[:kept]) // a reader may hold the old one
 	case kindReset:
 		s.base = i
 		s.last = i
@@ -76,18 +80,16 @@ func (st *state) absorb(r *record, seq uint64, off int64) error {
 	return nil
 }
 
-// trim forgets the positions of batches without a live entry.
+// trim forgets the positions of the entries up to the base.
 func (s *stream) trim() {
-	n := sort.Search(len(s.at), func(k int) bool { return s.at[k].index > s.base+1 })
-	if s.base == s.last {
-		n = len(s.at)
-	} else {
-		n--
-	}
-	if n > 0 {
-		s.at = slices.Clone(s.at[n:])
+	if live := s.last - s.base; live < uint64(len(s.at)) {
+		s.at = slices.Clone(s.at[uint64(len(s.at))-live:])
 	}
 }
+
+// missingUpTo returns the index before the first entry that has a position. It is above the base if live entries were in
+// segments that no longer exist.
+func (s *stream) missingUpTo() uint64 { return s.last - uint64(len(s.at)) }
 
 // liveBytes returns an upper bound for the size of the live entries. It stops counting once that exceeds limit.
 func (s *stream) liveBytes(limit int64) (bytes int64) {
@@ -104,20 +106,19 @@ func (s *stream) liveBytes(limit int64) (bytes int64) {
 func (st *state) missing() (id StreamID, found bool) {
 	for _, id := range st.ids() {
 		s := st.streams[id]
-		if len(s.at) == 0 && s.base < s.last || len(s.at) > 0 && s.at[0].index > s.base+1 {
+		if s.missingUpTo() > s.base {
 			return id, true
 		}
 	}
 	return 0, false
 }
 
-// locate returns the batch that holds the live entry at index.
+// locate returns the position of the live entry at index.
 func (s *stream) locate(index uint64) (position, bool) {
 	if index <= s.base || index > s.last {
 		return position{}, false
 	}
-	n := sort.Search(len(s.at), func(k int) bool { return s.at[k].index > index })
-	return s.at[n-1], true
+	return s.at[index-s.missingUpTo()-1], true
 }
 
 // ids returns the streams in order.
