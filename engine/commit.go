@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -76,11 +77,17 @@ const (
 )
 
 // localLog commits to the log of this node. Two goroutines form a pipeline: one
-// writes batch n+1 to the log while the other applies batch n.
+// writes batch n+1 to the log while the other applies batch n. If the second is idle, the first applies a small batch itself.
+//
+// A caller never writes to the disk, because it could not return at its deadline while the disk is stalled.
 type localLog struct {
 	db   *DB
 	next []uint64 // next log index, by shard; the writer's own
 	held *request // taken from the queue, for the next batch; the writer's own
+
+	unapplied atomic.Int32 // batches that the writer has passed to the applier, and that are not complete
+	// usualBytes is the slowly decaying maximum of the sizes of batches. It belongs to the goroutine that completes a batch.
+	usualBytes int
 
 	queue   chan *request
 	durable chan *logBatch
@@ -191,8 +198,21 @@ func (l *localLog) write() {
 			_ = l.db.fail(failed)
 			continue
 		}
-		l.durable <- b
+		l.dispatch(b)
 	}
+}
+
+// dispatch has a durable batch applied. Waking the applier costs more than applying a small batch.
+func (l *localLog) dispatch(b *logBatch) {
+	// Batches must be applied in log order, so the writer must not overtake the applier.
+	isNext := l.unapplied.Load() == 0
+	if isNext && b.size() <= bytesPerApplier {
+		l.complete(b)
+		return
+	}
+
+	l.unapplied.Add(1)
+	l.durable <- b
 }
 
 // take returns the first request of the next batch, or nil after Close.
@@ -315,23 +335,30 @@ func (b *logBatch) trim(usual int) int {
 	return usual
 }
 
-// apply is the goroutine that applies durable batches to the shards, and completes their requests.
+// apply is the goroutine that completes the batches that the writer passes on.
 func (l *localLog) apply() {
 	defer l.wg.Done()
-	usual := 0
 	for b := range l.durable {
-		err := l.applyBatch(b)
-		if err != nil {
-			err = fmt.Errorf("%w: %w", model.ErrFailed, err)
-			_ = l.db.fail(err)
-		}
-		for _, r := range b.requests {
-			r.done <- err
-		}
-		b.releaseRequests()
-		usual = b.trim(usual)
-		l.free <- b
+		l.complete(b)
+		l.unapplied.Add(-1)
 	}
+}
+
+// complete applies a durable batch to the shards, responds to its requests and frees it.
+func (l *localLog) complete(b *logBatch) {
+	err := l.applyBatch(b)
+	if err != nil {
+		err = fmt.Errorf("%w: %w", model.ErrFailed, err)
+		_ = l.db.fail(err)
+	}
+
+	for _, r := range b.requests {
+		r.done <- err
+	}
+
+	b.releaseRequests()
+	l.usualBytes = b.trim(l.usualBytes)
+	l.free <- b
 }
 
 // applyBatch applies a batch, which readers see completely or not at all.

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
+	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
 	readbudget "github.com/strandline-db/strandline/shard/model/budget"
@@ -72,6 +73,7 @@ type Handler struct {
 	decoders   readbudget.Pool[decoder]
 	bodies     bodypool.Pool // decompressed
 	admission  *admission
+	watcher    *socket.Watcher // of the connections of running requests
 	failures   *rejectlog.Logger
 	databases  influxDatabases
 
@@ -97,7 +99,7 @@ type Handler struct {
 
 // New checks the options and returns a Handler that stores with a. o may be nil.
 func New(a Appender, o *Options) (*Handler, error) {
-	h := &Handler{store: a, seed: maphash.MakeSeed(), dropsKnown: make(chan struct{})}
+	h := &Handler{store: a, seed: maphash.MakeSeed(), dropsKnown: make(chan struct{}), watcher: socket.NewWatcher(disconnectPoll)}
 	if o != nil {
 		h.o = *o
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
-	"github.com/strandline-db/strandline/server/internal/socket"
 	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 	"github.com/strandline-db/strandline/server/pushgroups"
 	"github.com/strandline-db/strandline/server/quota"
@@ -91,7 +90,7 @@ func (h *Handler) serveAdmitted(rc *fasthttp.RequestCtx, isText bool, handle fun
 	}
 	ctx, cancel := context.WithCancel(quota.Context(reqtrace.Context(context.Background(), rc), rc))
 	defer cancel()
-	defer socket.Watch(rc.Conn(), disconnectPoll, cancel)()
+	defer h.watcher.Watch(rc.Conn(), cancel)()
 	leave, err := h.admission.enter(ctx, admittedBytes(rc.PostBody()), h.o.MaxWait)
 	if err != nil {
 		return err
