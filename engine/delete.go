@@ -59,7 +59,7 @@ func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, m
 		return err
 	}
 	db.opts.Logger.Info("samples were deleted", "series", fmt.Sprint(selectors), "between", model.Span(minT, maxT))
-	_ = db.dropIdle(ctx, nil) // the delete is durable, and Maintain retries this
+	_ = db.dropSeries(ctx, (*shard.Shard).Emptied, nil) // the delete is durable, and Maintain retries this
 	return nil
 }
 
@@ -87,13 +87,13 @@ func encodeDelete(selectors [][]*labels.Matcher, minT, maxT int64) ([]byte, erro
 	return op, nil
 }
 
-// dropIdle drops the idle series of the local replicas, including those that a delete has emptied,
-// so that they no longer count against the series limits. sync is that of Purge.
-func (db *DB) dropIdle(ctx context.Context, sync func(context.Context) error) error {
+// dropSeries drops the series that choose returns for each local replica, so that they no longer count against the
+// series limits. sync is that of Purge.
+func (db *DB) dropSeries(ctx context.Context, choose func(*shard.Shard) []uint32, sync func(context.Context) error) error {
 	var ops []Op
 	for i, s := range db.shards() {
 		if db.holds(i) {
-			ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
+			ops = appendDrop(ops, i, choose(s))
 		}
 	}
 	if len(ops) == 0 || db.writable() != nil { // no new series is accepted now anyway
@@ -124,7 +124,8 @@ func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) (err 
 			return err
 		}
 	}
-	if err := db.dropIdle(ctx, sync); err != nil {
+	idle := func(s *shard.Shard) []uint32 { return s.Idle(db.flushesUntilIdle()) }
+	if err := db.dropSeries(ctx, idle, sync); err != nil {
 		return err
 	}
 	return db.purgeShards(budget.OnRequest(ctx))

@@ -146,6 +146,8 @@ func (r *reader) matcher() *labels.Matcher {
 func (h *head) deleteLocked(d *Delete) {
 	h.mu.deletes = h.mu.deletes.join(deletes{d})   // a repair may have brought it before
 	h.mu.changes.set(wholeBuckets(d.MinT, d.MaxT)) // of a pair it is chosen anew from what is left of one
+	h.mu.emptied = h.stillEmptiedLocked()
+
 	for _, ms := range d.Series {
 		ids, _ := index.Select(h.mu.keys, ms) // an index in memory has no errors
 		for _, id := range ids {
@@ -154,7 +156,8 @@ func (h *head) deleteLocked(d *Delete) {
 				s.hideLast() // the sample at lastT is gone: a retry of it brings something
 			}
 			if s.emptiedBy(d) { // a later entry drops it, so that it stops counting against limits
-				s.idle.sweeps[presentClock], h.mu.emptied = idleSweeps+1, true
+				s.idle.sweeps[presentClock] = idleSweeps + 1
+				h.mu.emptied = append(h.mu.emptied, id)
 			}
 			if minT, maxT := s.activeRange(); s.hasActive() && minT <= d.MaxT && maxT >= d.MinT {
 				s.endGeneration(d.Index)

@@ -44,7 +44,7 @@ type head struct {
 		logState
 		byKey     serieshash.Table
 		byNo      numbers
-		gone      []uint32          // numbers of series to be purged when nobody looks
+		gone      []uint32          // dropped series whose purge has been postponed
 		keys      *serieskeys.Table // also the inverted index
 		nextNo    uint32
 		numbered  uint64 // grows with each series that gets or loses its number
@@ -56,7 +56,7 @@ type head struct {
 		maxT      int64
 		flushing  model.TimeRange // covers the frozen samples, which minT and maxT do not
 		clocks    dataClocks
-		emptied   bool // a delete has made series idle since the last Sweep
+		emptied   []uint32 // series that deletes have made idle; see stillEmptiedLocked
 		counted   counted
 		history   HistoryUsage
 		counts    Counts
@@ -103,6 +103,7 @@ func (h *head) clearLocked() {
 	h.mu.history = HistoryUsage{}
 	h.mu.keys = h.mu.keys.Replace()
 	h.mu.gone = nil
+	h.mu.emptied = nil
 	h.snapshots.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.logState = logState{applied: h.mu.applied, cut: math.MinInt64}
@@ -303,9 +304,21 @@ func (h *head) removeLocked(numbers []uint32) {
 		} else {
 			h.uncountLocked(s, key)
 		}
+		if !s.hasData() { // The next flush purges the others.
+			h.mu.gone = append(h.mu.gone, no)
+		}
 	}
-	h.purgeLocked(numbers)
+
+	// A purge rewrites the postings of common labels, however few series it removes. Deletes often come in a row, so
+	// theirs wait for each other, or for Sweep.
+	followsDelete := len(h.mu.emptied) > 0
+	if !followsDelete || len(h.mu.gone) >= h.mu.byNo.held/postponedShare {
+		h.purgeLocked(nil)
+	}
 }
+
+// postponedShare is the inverse of the share of the series that may remain in the index after they were dropped.
+const postponedShare = 16
 
 // purgeLocked forgets series that are neither known by number nor hold samples. While somebody
 // searches the index it leaves that to a later call.

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/strandline-db/strandline/shard/internal/index"
 )
 
 // idleness is what has happened since a series' last sample came. It does not go by that sample's
@@ -102,8 +104,10 @@ func (s *Shard) Sweep(now time.Time, idleAfter time.Duration) (idle bool) {
 	h := s.head
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.purgeLocked(nil) // what a search has held up
-	idle, h.mu.emptied = h.mu.emptied, false
+	h.purgeLocked(nil) // the postponed series
+	h.mu.emptied = h.stillEmptiedLocked()
+	idle = len(h.mu.emptied) > 0
+
 	h.mu.clocks.present = min(h.mu.clocks.present, now.UnixMilli()) // the clock may have been set back
 	present := max(h.mu.clocks.present, min(h.mu.maxT, now.UnixMilli()))
 	clock, minT, maxT, moved := h.mu.clocks.advance(present, max(1, idleAfter.Milliseconds()/idleSweeps))
@@ -136,4 +140,21 @@ func (s *Shard) Idle(n int) []uint32 {
 		}
 	}
 	return out
+}
+
+// Emptied returns, in order, those of the Idle series that a delete has emptied. Unlike Idle, it does not visit all series.
+func (s *Shard) Emptied() []uint32 {
+	s.head.mu.RLock()
+	defer s.head.mu.RUnlock()
+	return s.head.stillEmptiedLocked()
+}
+
+// stillEmptiedLocked returns the sorted numbers of the emptied series that have not been dropped or written to since.
+func (h *head) stillEmptiedLocked() (numbers []uint32) {
+	for _, no := range h.mu.emptied {
+		if s := h.mu.byNo.get(no); s != nil && s.idle.expired() {
+			numbers = append(numbers, no)
+		}
+	}
+	return index.SortSet(numbers)
 }
