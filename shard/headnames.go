@@ -8,7 +8,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/internal/index"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // These limit a headNamesCache to about 100 KiB.
@@ -35,11 +34,7 @@ type headNames struct {
 }
 
 func headNamesKey(matchers []*labels.Matcher) string {
-	key := make([]byte, 0, maxHeadNamesKeyBytes)
-	for _, m := range matchers {
-		key = model.AppendKeyLabel(append(key, byte(m.Type)), m.Name, m.Value)
-	}
-	return string(key)
+	return string(index.AppendMatchers(make([]byte, 0, maxHeadNamesKeyBytes), matchers...))
 }
 
 // get returns an entry, which covers no series if the key is not cached.

@@ -22,6 +22,7 @@ type headSnapshot struct {
 	byNo     numbers
 	keys     serieskeys.Packed
 	postings *serieskeys.Table // nil once it has been searched
+	version  uint64            // of postings, which does not change until it has been searched
 	end      uint32
 	span     model.TimeRange        // of their samples
 	wanted   []uint32               // numbers of the matching series that have not been copied yet
@@ -48,7 +49,8 @@ type headSnapshots struct {
 
 // snapshotLocked opens a snapshot.
 func (h *head) snapshotLocked() *headSnapshot {
-	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.Packed, postings: h.mu.keys, end: h.mu.nextNo, span: h.spanLocked()}
+	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.Packed, postings: h.mu.keys, version: h.mu.keys.Version(),
+		end: h.mu.nextNo, span: h.spanLocked()}
 	h.snapshots.Lock()
 	defer h.snapshots.Unlock()
 	h.snapshots.all = append(h.snapshots.all, l)
@@ -209,7 +211,7 @@ func (sel *Selection) matchHead(ctx context.Context) ([]uint32, error) {
 	if span := sel.snapshot.span; span.MaxT < sel.lo || span.MinT > sel.hi {
 		return nil, nil
 	}
-	ids, err := index.Select(index.Cancelable(ctx, snapshotIndex{sel.q.head, sel.snapshot}), sel.matchers)
+	ids, err := index.Select(sel.headIndex(ctx), sel.matchers)
 	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 	return ids[:end], err
 }

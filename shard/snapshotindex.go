@@ -1,6 +1,9 @@
 package shard
 
 import (
+	"context"
+	"slices"
+
 	"github.com/strandline-db/strandline/shard/internal/postings"
 	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 )
@@ -70,4 +73,49 @@ func (x snapshotIndex) ValueNames(name string, fn func(string)) error {
 		fn(value)
 		return nil
 	})
+}
+
+// countValues returns the number of values that a search of a label visits.
+func (x snapshotIndex) countValues(name string) int {
+	x.h.mu.RLock()
+	defer x.h.mu.RUnlock()
+	return x.l.postings.CountValues(name)
+}
+
+// eachValueOf calls fn for those of some series that have a label, with its value. It stops at the first error.
+func (x snapshotIndex) eachValueOf(ctx context.Context, name string, numbers []uint32, fn func(no uint32, value string) error) error {
+	var values [valueBatch]string
+	for batch := range slices.Chunk(numbers, valueBatch) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+
+		x.readValues(values[:], name, batch)
+		for i, no := range batch {
+			if values[i] == "" {
+				continue
+			}
+			if err := fn(no, values[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// valueBatch is the number of series for which eachValueOf acquires the lock once.
+const valueBatch = 128
+
+// readValues stores the value that each of some series has for a label in dst. That of an unknown series is "".
+func (x snapshotIndex) readValues(dst []string, name string, numbers []uint32) {
+	x.h.mu.RLock()
+	defer x.h.mu.RUnlock()
+
+	reader := x.l.postings.ValueReader(name)
+	for i, no := range numbers {
+		dst[i] = ""
+		if s := x.l.byNo.seen(no); s != nil {
+			dst[i] = reader.In(s.key)
+		}
+	}
 }

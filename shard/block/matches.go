@@ -17,17 +17,6 @@ type matchResult[T any] struct {
 	items    []T
 }
 
-// usualMatcherBytes is enough to encode the matchers of most selectors.
-const usualMatcherBytes = 512
-
-// appendMatchers appends an encoding that identifies a list of matchers.
-func appendMatchers(dst []byte, ms []*labels.Matcher) []byte {
-	for _, m := range ms {
-		dst = model.AppendKeyLabel(append(dst, byte(m.Type)), m.Name, m.Value)
-	}
-	return dst
-}
-
 // matchKey returns the cache key for the result of encoded matchers.
 func (r *Reader) matchKey(kind part, encoded []byte) cacheKey {
 	return r.partKey(kind, int(uint(HashKey(encoded))>>8)) // leaves bits for the kind
@@ -60,14 +49,14 @@ func (r *Reader) Select(ms []*labels.Matcher) ([]uint32, error) {
 		return r.search(ms)
 	}
 
-	encoded := appendMatchers(make([]byte, 0, usualMatcherBytes), ms)
+	encoded := index.AppendMatchers(make([]byte, 0, index.UsualMatcherBytes), ms...)
 	key := r.matchKey(selectionPart, encoded)
 	if ords, found := findMatch[uint32](r, key, encoded); found {
 		return slices.Clone(ords), nil
 	}
 
 	ords, err := r.search(ms)
-	isSmall := len(ords) <= maxCachedSelection && len(encoded) <= usualMatcherBytes
+	isSmall := len(ords) <= maxCachedSelection && len(encoded) <= index.UsualMatcherBytes
 	if err == nil && isSmall && r.cache.Repeated(key.hash()) {
 		storeMatch(r, key, encoded, slices.Clone(ords), 4*len(ords))
 	}
@@ -82,7 +71,7 @@ func (r *Reader) search(ms []*labels.Matcher) ([]uint32, error) {
 
 // cachedMatch returns the cached result of matchers. Otherwise it calls compute.
 func cachedMatch[T any](r *Reader, kind part, ms []*labels.Matcher, compute func() (_ []T, size int, _ error)) ([]T, error) {
-	encoded := appendMatchers(make([]byte, 0, usualMatcherBytes), ms)
+	encoded := index.AppendMatchers(make([]byte, 0, index.UsualMatcherBytes), ms...)
 	key := r.matchKey(kind, encoded)
 	if items, found := findMatch[T](r, key, encoded); found {
 		return items, nil

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -9,8 +10,7 @@ import (
 )
 
 // compressedSource is a Source whose postings are compressed, as in the head. Select searches such lists instead of
-// decoding them, so that a long one adds little to the cost of a selective query. The caller owns the slices that such a
-// source returns.
+// decoding them, so that a long one adds little to the cost of a selective query. The caller owns the result of All.
 type compressedSource interface {
 	// List is like Source.Postings.
 	List(name, value string) postings.List
@@ -52,10 +52,17 @@ func selectEqualCompressed(src compressedSource, matchers []*labels.Matcher) []u
 	return postings.Intersect(nil, lists)
 }
 
-// intersectCompressed returns a new slice with those of ids that are in all lists. It overwrites ids.
-func intersectCompressed(ids []uint32, lists []postings.List) []uint32 {
+// intersectCompressed returns a new slice with those of ids that are in all lists. It overwrites ids if owned is true.
+func intersectCompressed(ids []uint32, owned bool, lists []postings.List) []uint32 {
+	slices.SortFunc(lists, func(a, b postings.List) int { return cmp.Compare(a.Len(), b.Len()) })
+
+	buf := ids
+	if !owned {
+		buf = nil
+	}
 	for i := range lists {
-		ids = lists[i].AppendCommon(ids[:0], ids)
+		ids = lists[i].AppendCommon(buf[:0], ids)
+		buf = ids
 	}
 	return slices.Clone(ids) // a selection is charged for the capacity
 }

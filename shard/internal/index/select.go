@@ -16,6 +16,21 @@ func Select(src Source, matchers []*labels.Matcher) ([]uint32, error) {
 		return selectEqual(src, matchers)
 	}
 	p := planOf(matchers)
+	return p.run(src)
+}
+
+// SelectAmong is Select for only the series of a sorted set, which it does not modify.
+func SelectAmong(src Source, matchers []*labels.Matcher, among []uint32) ([]uint32, error) {
+	if len(among) == 0 {
+		return nil, nil
+	}
+	p := planOf(matchers)
+	p.among = among
+	return p.run(src)
+}
+
+// run returns the series of the plan in a slice that is the caller's.
+func (p *plan) run(src Source) ([]uint32, error) {
 	base, owned, err := p.base(src)
 	if err != nil {
 		return nil, err
@@ -75,6 +90,7 @@ type term struct {
 // there is none) without the union of others.
 type plan struct {
 	intersect, subtract []term
+	among               []uint32 // if not nil, a further set to intersect
 }
 
 // planOf turns each matcher into a term. A matcher that refuses "" selects among
@@ -189,11 +205,15 @@ func (t *term) search(src Source) ([]uint32, error) {
 	return SortSet(out), err
 }
 
+// minBitmapSeries is the size of a selection from which matching all values of a label adds little to its cost. A
+// smaller one uses the MatchCache.
+const minBitmapSeries = 8 << 10
+
 // subtractFrom returns base, which must not be empty, without the term's series. It overwrites base if owned is true.
 func (t *term) subtractFrom(src Source, base []uint32, owned bool) ([]uint32, error) {
 	lo, span := base[0], uint64(base[len(base)-1]-base[0])+1
 	dst := base[:0]
-	if t.values != nil || t.accept == nil || span/64 > uint64(len(base)) {
+	if t.values != nil || t.accept == nil || len(base) < minBitmapSeries || span/64 > uint64(len(base)) {
 		if !owned {
 			dst = make([]uint32, 0, len(base))
 		}
@@ -228,13 +248,16 @@ func (t *term) subtractFrom(src Source, base []uint32, owned bool) ([]uint32, er
 // base returns the intersection; owned tells whether the slice may be written to.
 func (p *plan) base(src Source) (ids []uint32, owned bool, err error) {
 	compressed := compressedOf(src)
-	if len(p.intersect) == 0 {
+	if len(p.intersect) == 0 && p.among == nil {
 		ids, err = src.All()
 		return ids, compressed != nil, err
 	}
 
 	sets := make([][]uint32, 0, postings.UsualLists)
 	lists := make([]postings.List, 0, postings.UsualLists)
+	if p.among != nil {
+		sets = append(sets, p.among)
+	}
 	for i := range p.intersect {
 		if list, ok := p.intersect[i].list(compressed); ok {
 			if list.Len() == 0 {
@@ -258,7 +281,7 @@ func (p *plan) base(src Source) (ids []uint32, owned bool, err error) {
 	if len(lists) == 0 {
 		return ids, owned, nil
 	}
-	return intersectCompressed(ids, lists), true, nil
+	return intersectCompressed(ids, owned, lists), true, nil
 }
 
 // intersectAll returns the intersection of lists, none of which may be empty. owned reports whether it may be modified.

@@ -1,6 +1,10 @@
 package index
 
-import "github.com/prometheus/prometheus/model/labels"
+import (
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
 
 // Source lists the labels of a set of series. Identifiers are unique in the set.
 // Slices that a method returns are sorted, and neither side writes to them.
@@ -22,9 +26,21 @@ type Source interface {
 	ValueNames(name string, fn func(value string)) error
 }
 
-// MatchCache is an immutable Source that caches the results of regular expressions, which are otherwise matched
-// against all values of a label.
+// MatchCache is a Source that caches the results of regular expressions, which are otherwise matched against all
+// values of a label.
 type MatchCache interface {
-	// CachedMatches returns the result of search, or that of an earlier successful search for an equal matcher.
+	// CachedMatches returns the series that search would return, and may call it. These are the series with a value
+	// for which m decides differently than for the empty one. The result must not be modified.
 	CachedMatches(m *labels.Matcher, search func() ([]uint32, error)) ([]uint32, error)
+}
+
+// UsualMatcherBytes is enough to encode the matchers of most selectors.
+const UsualMatcherBytes = 512
+
+// AppendMatchers appends an encoding that identifies a list of matchers in a cache.
+func AppendMatchers(dst []byte, matchers ...*labels.Matcher) []byte {
+	for _, m := range matchers {
+		dst = model.AppendKeyLabel(append(dst, byte(m.Type)), m.Name, m.Value)
+	}
+	return dst
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"iter"
 	"math"
+	"math/rand/v2"
 	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/internal/postings"
@@ -14,6 +15,7 @@ import (
 type Table struct {
 	Packed
 	symbols *Symbols
+	version uint64
 	index   labelIndex
 	entries []labelEntry // by label number
 
@@ -55,8 +57,12 @@ const noName = 0
 
 // NewTable returns an empty table that interns its labels in symbols.
 func NewTable(symbols *Symbols) *Table {
-	return &Table{symbols: symbols, names: []labelName{noName: {}}, byName: map[string]uint32{}}
+	return &Table{symbols: symbols, version: rand.Uint64(), names: []labelName{noName: {}}, byName: map[string]uint32{}}
 }
+
+// Version returns a random number that differs between tables, and changes when series are removed. A result that was
+// derived from one version stays valid for the series that it covers.
+func (k *Table) Version() uint64 { return k.version }
 
 // Replace releases the labels of the table, and returns an empty one. Afterwards, k can only be read.
 func (k *Table) Replace() *Table {
@@ -271,6 +277,7 @@ func (k *Table) Remove(numbers []uint32, refs []Ref) {
 	if len(numbers) == 0 {
 		return
 	}
+	k.version = rand.Uint64()
 	k.all = k.all.Without(numbers)
 
 	rewritten := make([]bool, len(k.labels))
