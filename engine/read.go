@@ -245,13 +245,15 @@ func (p *part) lookUp(ctx context.Context, lookup *shard.LabelLookup) ([]string,
 func (p *part) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
 	ctx, read := p.db.opts.Budget.Ensure(ctx)
 	defer read.Close()
-	parts, err := fanOut(ctx, p.forRequests(orAll(req)), func(ctx context.Context, i int) (found []model.SeriesExemplars, err error) {
-		err = p.readVerified(i, func(s *shard.Shard) (err error) {
-			found, err = s.Exemplars(ctx, orAll(req))
+
+	parts := make([][]model.SeriesExemplars, len(p.shards))
+	err := p.forRequests(orAll(req)).each(ctx, false, func(ctx context.Context, i int) error {
+		return p.readVerified(i, func(s *shard.Shard) (err error) {
+			parts[i], err = s.Exemplars(ctx, orAll(req))
 			return err
 		})
-		return found, err
 	})
+
 	out := slices.Concat(parts...)
 	slices.SortFunc(out, func(a, b model.SeriesExemplars) int { return labels.Compare(a.Labels, b.Labels) })
 	return out, err

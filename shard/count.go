@@ -109,7 +109,7 @@ func (h *head) memoryLocked() Memory {
 	return Memory{
 		Series:  h.mu.byNo.bytes + h.mu.byKey.Bytes(),
 		Labels:  h.mu.keys.Bytes(),
-		Index:   h.mu.keys.IndexBytes(),
+		Index:   h.mu.keys.IndexBytes() + h.mu.withExemplars.bytes(),
 		Samples: h.mem.bytes + h.mem.tails,
 	}
 }

@@ -179,6 +179,7 @@ func (h *head) thawLocked(c *FrozenHead) {
 		}
 	}
 	h.mu.flushing = left
+	h.mu.withExemplars.prune(&h.mu.byNo)
 	h.purgeLocked(dropped)
 }
 

@@ -42,29 +42,30 @@ type head struct {
 	mu struct {
 		sync.RWMutex
 		logState
-		byKey     serieshash.Table
-		byNo      numbers
-		gone      []uint32          // dropped series whose purge has been postponed
-		keys      *serieskeys.Table // also the inverted index
-		nextNo    uint32
-		numbered  uint64 // grows with each series that gets or loses its number
-		tabled    uint64 // numbered, as the manifest's series table has it
-		epoch     uint64 // grows when another replica's state replaces this one
-		numbering *numbering
-		samples   int64 // not being flushed
-		minT      int64 // of these
-		maxT      int64
-		flushing  model.TimeRange // covers the frozen samples, which minT and maxT do not
-		clocks    dataClocks
-		emptied   []uint32 // series that deletes have made idle; see stillEmptiedLocked
-		counted   counted
-		history   HistoryUsage
-		counts    Counts
-		changes   changes
-		watch     watching
-		written   writeHistory
-		tails     []*Tail
-		codec     *rollup.Codec // decodes imported intervals; nil until the first
+		byKey         serieshash.Table
+		byNo          numbers
+		gone          []uint32          // dropped series whose purge has been postponed
+		keys          *serieskeys.Table // also the inverted index
+		nextNo        uint32
+		numbered      uint64 // grows with each series that gets or loses its number
+		tabled        uint64 // numbered, as the manifest's series table has it
+		epoch         uint64 // grows when another replica's state replaces this one
+		numbering     *numbering
+		samples       int64 // not being flushed
+		minT          int64 // of these
+		maxT          int64
+		flushing      model.TimeRange // covers the frozen samples, which minT and maxT do not
+		clocks        dataClocks
+		emptied       []uint32 // series that deletes have made idle; see stillEmptiedLocked
+		counted       counted
+		withExemplars exemplarSeries
+		history       HistoryUsage
+		counts        Counts
+		changes       changes
+		watch         watching
+		written       writeHistory
+		tails         []*Tail
+		codec         *rollup.Codec // decodes imported intervals; nil until the first
 	}
 	partition atomic.Pointer[Partition] // changes only while mu is locked
 	mem       headMem
@@ -104,6 +105,7 @@ func (h *head) clearLocked() {
 	h.mu.keys = h.mu.keys.Replace()
 	h.mu.gone = nil
 	h.mu.emptied = nil
+	h.mu.withExemplars.set(nil)
 	h.snapshots.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.logState = logState{applied: h.mu.applied, cut: math.MinInt64}
@@ -625,6 +627,7 @@ func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 	if exemplar {
 		kind = tailExemplar
 		h.mu.counts.Exemplars++
+		h.mu.withExemplars.add(s)
 		out = s.expand(&h.mem).addExemplar(&h.mem, b)
 	} else {
 		h.mu.counts.Histograms++

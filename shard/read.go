@@ -92,7 +92,7 @@ type seriesReader struct {
 	times chunk.SharedTimes // for dec
 
 	estimates     bool // gather replaces downsampled intervals with samples
-	onlyExemplars bool // readBlock skips all other chunks
+	onlyExemplars bool // floats and histograms are not decoded
 	fill          model.Fill
 }
 
@@ -245,7 +245,9 @@ func (x *selected) gatherHead(r *seriesReader, ks keeps, gone deletes) error {
 // readHead appends what is left of a generation of the head from minT to maxT, as one source.
 func (r *seriesReader) readHead(p *headPart, ks keeps, gone deletes, minT, maxT int64) error {
 	had := len(r.ex)
-	if err := p.readWithin(&r.dec, &r.m, minT, maxT); err != nil {
+	if r.onlyExemplars {
+		r.m.begin()
+	} else if err := p.readWithin(&r.dec, &r.m, minT, maxT); err != nil {
 		return err
 	}
 	if p.more != nil {

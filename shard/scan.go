@@ -22,32 +22,53 @@ func (sel *Selection) Scan(ctx context.Context, fn func(model.Series) error) err
 // eachSeries implements Scan. It holds the matches of only one block or one piece at a time, unless it must count the
 // series. Unlike eachInOrder, it supports matchers and omissions, and keeps HA pairs in the same piece.
 func (sel *Selection) eachSeries(ctx context.Context, fn func(*selected) error) error {
-	each := func(series []model.Series, err error) error {
-		for i := 0; i < len(series) && err == nil; i++ {
-			if err = context.Cause(ctx); err == nil {
-				err = fn(series[i].(*selected))
-			}
-		}
-		return err
-	}
 	if sel.most > 0 {
-		err := sel.Fill(ctx)
-		return each(sel.Series, err)
+		return sel.eachFilled(ctx, fn)
 	}
+
 	c := &candidates{ctx: ctx, sel: sel}
 	all, err := c.search()
 	if err != nil {
 		return err
 	}
-	pieceBytes := min(int64(sel.q.opts.pieceBytes), max(1, sel.memory.Read.Remaining()/4))
-	return keyrange.New(c.read, all, bytes.Compare, int(pieceBytes)).Each(func(piece keyrange.Set) error {
+	return keyrange.New(c.read, all, bytes.Compare, sel.pieceBytesLimit()).Each(func(piece keyrange.Set) error {
 		matches, err := c.matches(piece)
 		if err != nil {
 			return err
 		}
 		sel.pieces = []found{matches}
-		return each(sel.Piece(ctx, 0))
+		series, err := sel.Piece(ctx, 0)
+		if err != nil {
+			return err
+		}
+		return eachSelected(ctx, series, fn)
 	})
+}
+
+// eachFilled is eachSeries with all series in memory together.
+func (sel *Selection) eachFilled(ctx context.Context, fn func(*selected) error) error {
+	if err := sel.Fill(ctx); err != nil {
+		return err
+	}
+	return eachSelected(ctx, sel.Series, fn)
+}
+
+// eachSelected calls fn for each series of a filled selection or a piece, and stops at the first error.
+func eachSelected(ctx context.Context, series []model.Series, fn func(*selected) error) error {
+	for _, x := range series {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err := fn(x.(*selected)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pieceBytesLimit returns the memory that the series of one piece may use.
+func (sel *Selection) pieceBytesLimit() int {
+	return int(min(int64(sel.q.opts.pieceBytes), max(1, sel.memory.Read.Remaining()/4)))
 }
 
 // candidates presents a superset of a selection's matches to package keyrange. Table i is blocks[i], and the matches

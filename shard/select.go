@@ -101,6 +101,7 @@ type Selection struct {
 	repeated       bool              // see model.SelectRequest.Repeated
 	batches        seriesBatches     // to be recycled
 	limited        bool              // see model.SelectRequest.Limited
+	onlyExemplars  bool              // sources in which a series has no exemplars are skipped
 	writtenAfter   uint64            // if not 0, blocks that have no later log entry are skipped
 }
 
@@ -255,7 +256,7 @@ func (sel *Selection) findInBlocks(ctx context.Context) error {
 func (sel *Selection) searchBlocks(ctx context.Context, fn func(b *liveBlock, ords []uint32) error) error {
 	return sel.eachBlock(ctx, func(b *liveBlock) error {
 		return sel.readIndex(ctx, b, func() error {
-			ords, err := b.r.WithContext(ctx).Select(sel.matchers)
+			ords, err := sel.matchBlock(ctx, b)
 			if err != nil || len(ords) == 0 {
 				return err
 			}
@@ -265,6 +266,14 @@ func (sel *Selection) searchBlocks(ctx context.Context, fn func(b *liveBlock, or
 			return fn(b, ords)
 		})
 	})
+}
+
+// matchBlock returns the ordinals of the matching series of a block.
+func (sel *Selection) matchBlock(ctx context.Context, b *liveBlock) ([]uint32, error) {
+	if sel.onlyExemplars {
+		return b.r.WithContext(ctx).SelectWithExemplars(sel.matchers)
+	}
+	return b.r.WithContext(ctx).Select(sel.matchers)
 }
 
 // eachBlock prepares the selection for readIndex, and calls fn with each block that overlaps its range.
@@ -519,42 +528,4 @@ func (sel *Selection) omit(b *liveBlock, err error) bool {
 
 func anyChunk(metas []block.ChunkMeta, minT, maxT int64) bool {
 	return slices.ContainsFunc(metas, func(m block.ChunkMeta) bool { return m.MaxT >= minT && m.MinT <= maxT })
-}
-
-// Exemplars returns the matching series that have exemplars in the range.
-func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (out []model.SeriesExemplars, err error) {
-	sel := s.Hold().Fix([]*model.SelectRequest{req})[0]
-	defer func() {
-		if cerr := sel.Close(); err == nil {
-			err = cerr
-		}
-	}()
-	result := budget.Meter{Read: budget.Of(ctx)}
-	r := seriesReader{ctx: ctx, omit: sel.omit, onlyExemplars: true, memory: result}
-	defer r.memory.ReleaseTo(0)
-	err = sel.eachSeries(ctx, func(x *selected) error {
-		r.plan = x.planner.plan(readKind{exemplars: true})
-		if err := x.gather(&r); err != nil || len(r.ex) == 0 {
-			return err
-		}
-		r.memory.ReleaseTo(0)
-		if err := result.Add(keySizeBytes(len(x.Key())) + blobsBytes(r.ex)); err != nil {
-			return err
-		}
-		se := model.SeriesExemplars{Labels: x.Labels(), Exemplars: make([]model.Exemplar, 0, len(r.ex))}
-		for _, b := range r.ex {
-			e, err := decodeExemplar(b.data, b.t)
-			if err != nil {
-				return err
-			}
-			se.Exemplars = append(se.Exemplars, e)
-		}
-		out = append(out, se)
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	slices.SortFunc(out, func(a, b model.SeriesExemplars) int { return labels.Compare(a.Labels, b.Labels) })
-	return out, result.Flush()
 }

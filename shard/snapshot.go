@@ -28,6 +28,8 @@ type headSnapshot struct {
 	wanted   []uint32               // numbers of the matching series that have not been copied yet
 	saved    map[uint32]savedSeries // series that have changed, by number
 	flushed  []flushedGenerations   // oldest first; nil once the index has been searched
+	// withExemplars are the sorted numbers of the series that may have exemplars. It is set only for Selection.onlyExemplars.
+	withExemplars []uint32
 	// limit, if set, restricts saved to what the read is charged for. A further change of a wanted
 	// series sets overflowed, after which the snapshot is invalid.
 	limit      *SnapshotLimit
@@ -207,11 +209,16 @@ func (sel *Selection) searchHead(ctx context.Context) ([]uint32, error) {
 }
 
 // matchHead returns the numbers of the matching series that existed when the selection began.
-func (sel *Selection) matchHead(ctx context.Context) ([]uint32, error) {
+func (sel *Selection) matchHead(ctx context.Context) (ids []uint32, err error) {
 	if span := sel.snapshot.span; span.MaxT < sel.lo || span.MinT > sel.hi {
 		return nil, nil
 	}
-	ids, err := index.Select(sel.headIndex(ctx), sel.matchers)
+
+	if sel.onlyExemplars {
+		ids, err = index.SelectAmong(sel.headIndex(ctx), sel.matchers, sel.snapshot.withExemplars)
+	} else {
+		ids, err = index.Select(sel.headIndex(ctx), sel.matchers)
+	}
 	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 	return ids[:end], err
 }

@@ -67,6 +67,7 @@ const (
 	matchesPart   // by a hash of the matcher
 	namesPart     // by a hash of the matchers
 	selectionPart // by a hash of the matchers
+	exemplarsPart
 	parts
 )
 

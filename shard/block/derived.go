@@ -15,7 +15,11 @@ func (c *Cache) Derived(key uint64) any { return c.peek(cacheKey{derivedOwner, i
 
 // PutDerived stores an immutable value with a size in bytes, and replaces the previous value of the key.
 func (c *Cache) PutDerived(key uint64, value any, size int) {
-	e := newEntry(indexClass, cacheKey{derivedOwner, int64(key)}, value, size)
+	c.store(newEntry(indexClass, cacheKey{derivedOwner, int64(key)}, value, size))
+}
+
+// store adds an entry, or updates the one with its key.
+func (c *Cache) store(e *cacheEntry) {
 	if c != nil && !c.replace(e) {
 		c.put(e)
 	}
@@ -29,6 +33,11 @@ func (c *Cache) replace(e *cacheEntry) bool {
 	if old == nil {
 		return false
 	}
+	if e.bytes > c.mu.limit/4 { // see put
+		c.removeLocked(old)
+		return true
+	}
+
 	c.chargeLocked(old.class, e.bytes-old.bytes)
 	old.value = e.value
 	old.bytes = e.bytes

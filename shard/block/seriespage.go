@@ -99,6 +99,7 @@ type pageEntry struct {
 	parent       uint8  // the last earlier entry with a shorter prefix, whose suffix has the end of this prefix
 	gapBits      uint8  // bit length of the longest time between chunks, or more
 	downsampled  bool
+	exemplars    bool
 }
 
 func (e *pageEntry) keyLen() int { return int(e.keyEnd - e.key) }
@@ -166,6 +167,16 @@ func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, fresh bool
 		r.recentSeries.put(uint32(n), page.handle)
 	}
 	return page, fresh, err
+}
+
+// peekSeriesPage returns page n from the cache, where it may lack keys. Otherwise it decodes the page into scratch, and
+// does not cache it.
+func (r *Reader) peekSeriesPage(n int, scratch *seriesPage) (*seriesPage, error) {
+	if page, cached := r.cache.peek(r.partKey(seriesPagePart, n)).(*seriesPage); cached {
+		return page, nil
+	}
+	page, _, err := r.readSeriesPage(n, scratch)
+	return page, err
 }
 
 // replaceSeriesPage caches another version of a page.
@@ -257,6 +268,7 @@ func summarize(metas []ChunkMeta) pageEntry {
 		e.minT = min(e.minT, m.MinT)
 		e.maxT = max(e.maxT, m.MaxT)
 		e.downsampled = e.downsampled || m.Kind == chunk.Downsampled
+		e.exemplars = e.exemplars || m.Kind == chunk.Exemplars
 	}
 	return e
 }

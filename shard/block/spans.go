@@ -37,7 +37,7 @@ type RangeFilter struct {
 	minT, maxT int64
 	groups     []*spanGroup // allocated on first use, like each group
 	pages      int          // the number of pages in groups
-	decoded    *seriesPage  // scratch space
+	decoded    seriesPage   // scratch space
 }
 
 // RangeFilter returns a filter for a time range.
@@ -86,16 +86,11 @@ func (f *RangeFilter) spansOf(page int) (_ *pageSpans, err error) {
 
 // readSpans returns the spans of a page, and their size in bytes.
 func (f *RangeFilter) readSpans(n int) (*pageSpans, int, error) {
-	page, _ := f.r.cache.peek(f.r.partKey(seriesPagePart, n)).(*seriesPage)
-	if page == nil {
-		if f.decoded == nil {
-			f.decoded = &seriesPage{}
-		}
-		if _, _, err := f.r.readSeriesPage(n, f.decoded); err != nil {
-			return nil, 0, err
-		}
-		page = f.decoded
+	page, err := f.r.peekSeriesPage(n, &f.decoded)
+	if err != nil {
+		return nil, 0, err
 	}
+
 	spans := &pageSpans{}
 	for i := range page.series {
 		spans[i] = page.series[i].span()

@@ -7,6 +7,9 @@ import (
 	"github.com/strandline-db/strandline/shard/internal/postings"
 )
 
+// Intersect returns a new slice with the elements that are in both sorted sets.
+func Intersect(a, b []uint32) []uint32 { return intersect(nil, a, b) }
+
 // intersect appends to dst what a and b share. dst may be a[:0].
 func intersect(dst, a, b []uint32) []uint32 {
 	if len(a) > len(b) && cap(dst) == 0 {
