@@ -161,6 +161,7 @@ func (h *head) deleteLocked(d *Delete) {
 			}
 			if minT, maxT := s.activeRange(); s.hasActive() && minT <= d.MaxT && maxT >= d.MinT {
 				s.endGeneration(d.Index)
+				s.lastEnded().deleted = d.has(minT) && d.has(maxT)
 			}
 		}
 	}
@@ -232,9 +233,15 @@ func (ds deletes) bySplit() bool {
 	return slices.ContainsFunc(ds, func(d *Delete) bool { return d.Outside != nil })
 }
 
+// those returns the deletes that satisfy a condition, or nil. Every selection calls it, so it copies them only if
+// it must omit some.
 func (ds deletes) those(are func(*Delete) bool) (out deletes) {
-	for _, d := range ds {
-		if are(d) {
+	for i, d := range ds {
+		switch {
+		case !are(d):
+		case len(out) == i:
+			out = ds[: i+1 : i+1]
+		default:
 			out = append(out, d)
 		}
 	}

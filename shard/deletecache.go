@@ -31,13 +31,13 @@ type deleteCache struct {
 func (q *querier) deleteCacheLocked() *deleteCache {
 	all, c := q.head.mu.deletes, q.deleteCache.Load()
 	switch {
+	case c != nil && slices.Equal(c.all, all):
+		return c
 	case len(all) == 0 || all.bySplit():
 		if c != nil {
 			q.deleteCache.Store(nil)
 		}
 		return nil
-	case c != nil && slices.Equal(c.all, all):
-		return c
 	}
 	c = &deleteCache{all: all, seed: maphash.MakeSeed(), capacity: minDeleteCacheEntries + q.head.mu.byNo.live}
 	for _, d := range all {

@@ -6,6 +6,7 @@ type derivedKind uint64
 
 const (
 	derivedHeadMatches derivedKind = iota + 1
+	derivedDeletedSeries
 )
 
 // derivedKey returns the cache key of a value of this shard. hash identifies the value among those of its kind.

@@ -83,6 +83,26 @@ func (sel *Selection) Piece(ctx context.Context, i int) ([]model.Series, error) 
 	return sel.fill(ctx, taken, sel.pieces[i].blocks)
 }
 
+// eachBatch calls fn with batches of those series that the selection returns among some of a block, or of the head if
+// that is nil.
+func (sel *Selection) eachBatch(ctx context.Context, b *liveBlock, ids []uint32, fn func([]model.Series) error) error {
+	for batch := range slices.Chunk(ids, takeBatch) {
+		sel.pieces = []found{{head: batch}}
+		if b != nil {
+			sel.pieces[0] = found{blocks: []foundIn{{b, batch}}}
+		}
+
+		series, err := sel.Piece(ctx, 0)
+		if err != nil {
+			return err
+		}
+		if err := fn(series); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // add adds a match in a block, or in the head if that is nil. They come in order.
 func (f *found) add(b *liveBlock, id uint32) {
 	if b == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -17,7 +18,7 @@ import (
 // Label queries are served from postings. Postings do not record time ranges, deletes or retention,
 // so a name or value counts only after one of its series has passed the same checks as in a
 // selection. One series per name or value is usually enough, however many blocks contain it. Unless
-// a delete or a retention rule touches the range, only the times of that series are read.
+// its visibility is uncertain, only the times of that series are read.
 
 // labelCollector accumulates the result of a label query, whose items are names or values.
 type labelCollector interface {
@@ -216,8 +217,48 @@ func (c labelValues) hasAll(ctx context.Context, r *block.Reader) (bool, error) 
 	return err == nil && !missing, err
 }
 
-func (labelValues) searchHead(ctx context.Context, s labelSearch, _ uint64) error {
-	return s.searchHead(ctx)
+func (c labelValues) searchHead(ctx context.Context, s labelSearch, _ uint64) (err error) {
+	if c.filters() {
+		return s.searchHead(ctx)
+	}
+	if s.matches, err = s.sel.searchHead(ctx); err != nil {
+		return err
+	}
+
+	// Every shard has most values of a label, but only its share of the series.
+	head := snapshotIndex{s.sel.q.head, s.sel.snapshot}
+	if len(s.matches) > seriesPerValue*head.countValues(c.name) && !s.fewMatches() {
+		return s.scanPostings(ctx)
+	}
+	return c.readHeadValues(ctx, s, head)
+}
+
+// seriesPerValue is the number of series in the head whose values can be read in the time that it takes to search the
+// postings of one value.
+const seriesPerValue = 2
+
+// readHeadValues adds the values of the matching series.
+func (c labelValues) readHeadValues(ctx context.Context, s labelSearch, head snapshotIndex) error {
+	memory := budget.Meter{Read: budget.Of(ctx)}
+	filter := newHeadFilter(s.sel)
+	var unchecked []uint32
+
+	err := head.eachValueOf(ctx, c.name, s.matches, func(no uint32, value string) error {
+		if !c.lacks(value) {
+			return nil
+		}
+		switch state, _ := filter.visibilityOf(no); state {
+		case visible:
+			return memory.Add(c.addItem(value))
+		case uncertain:
+			unchecked = append(unchecked, no)
+		}
+		return nil
+	})
+	if err := cmp.Or(err, memory.Flush()); err != nil {
+		return err
+	}
+	return s.check(ctx, unchecked)
 }
 
 func (c labelValues) addSeries(key []byte) int {
@@ -278,7 +319,7 @@ func (q *querier) collectLabels(ctx context.Context, req *model.SelectRequest, c
 
 	sel.chargeTo(ctx)
 	if span := sel.snapshot.span; span.MaxT >= sel.lo && span.MinT <= sel.hi {
-		if err := c.searchHead(ctx, labelSearch{sel: sel, c: c, hides: sel.hidesSeries()}, epoch); err != nil {
+		if err := c.searchHead(ctx, labelSearch{sel: sel, c: c}, epoch); err != nil {
 			return err
 		}
 	}
@@ -294,14 +335,13 @@ type labelSearch struct {
 	block   *liveBlock // nil: the head
 	matches []uint32   // series numbers or ordinals, sorted; unused if all is set
 	all     bool       // every series that the collector offers matches
-	hides   bool       // deletes or retention rules may hide some of the series
 }
 
 // searchHead evaluates the matchers only if the collector cannot apply them.
 func (s labelSearch) searchHead(ctx context.Context) (err error) {
-	s.all = !s.hides && s.c.filters()
+	s.all = s.c.filters()
 	if s.all {
-		return s.addInRange(ctx)
+		return s.scanPostings(ctx)
 	}
 
 	if s.matches, err = s.sel.searchHead(ctx); err != nil {
@@ -318,16 +358,15 @@ func (s labelSearch) searchBlock(ctx context.Context) error {
 		if err != nil || complete {
 			return err
 		}
-		s.hides, err = s.sel.hidesSeriesOf(ctx, s.block)
-		s.all = err == nil && !s.hides && s.c.filters()
-		if err != nil || s.all {
-			return err
+		s.all = s.c.filters()
+		if s.all {
+			return nil
 		}
 		s.matches, err = index.Select(index.Cancelable(ctx, r), s.sel.matchers)
 		return err
 	})
 	if err == nil && s.all {
-		return s.addInRange(ctx)
+		return s.scanPostings(ctx)
 	}
 	if err != nil || len(s.matches) == 0 {
 		return err
@@ -356,78 +395,75 @@ func (s labelSearch) run(ctx context.Context) error {
 	if len(s.matches) == 0 || s.fewMatches() {
 		return s.check(ctx, s.matches)
 	}
-	if !s.hides {
-		return s.addInRange(ctx)
-	}
-	// Try the first series of each missing item. If that leaves any missing, try the others.
+	return s.scanPostings(ctx)
+}
+
+// scanPostings adds the missing items that a matching series has. They stay charged after the selection is closed.
+func (s labelSearch) scanPostings(ctx context.Context) error {
+	memory := budget.Meter{Read: budget.Of(ctx)}
+
+	// Uncertain series must be read. Try the first of each item, and the others only if that leaves any missing.
 	for _, firstOnly := range []bool{true, false} {
-		var ids []uint32
-		err := s.eachInRange(ctx, func(_ string, id uint32) (bool, error) {
-			ids = append(ids, id)
+		var unchecked []uint32
+		err := s.eachCandidate(ctx, func(item string, id uint32, state visibility) (bool, error) {
+			if state == visible {
+				return true, memory.Add(s.c.addItem(item))
+			}
+			unchecked = append(unchecked, id)
 			return firstOnly, nil
 		})
-		if err != nil {
+		if err := cmp.Or(err, memory.Flush()); err != nil {
 			return err
 		}
-		complete := s.c.len() + len(ids)
-		if err := s.check(ctx, index.SortSet(ids)); err != nil || s.c.len() == complete {
+
+		complete := s.c.len() + len(unchecked)
+		if err := s.check(ctx, index.SortSet(unchecked)); err != nil || s.c.len() == complete {
 			return err
 		}
 	}
 	return nil
 }
 
-// addInRange adds the items of the matching series that have samples in the range. They stay charged after the
-// selection is closed.
-func (s labelSearch) addInRange(ctx context.Context) error {
-	memory := budget.Meter{Read: budget.Of(ctx)}
-	err := s.eachInRange(ctx, func(item string, _ uint32) (bool, error) { return true, memory.Add(s.c.addItem(item)) })
-	return cmp.Or(err, memory.Flush())
-}
-
-// eachInRange calls fn with each missing item and its matching series that have samples in the range, until fn
-// returns true for that item. It ignores deletes and retention rules.
-func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id uint32) (done bool, _ error)) error {
-	search := func(src labelSource, overlaps func(id uint32) (bool, error)) error {
+// eachCandidate calls fn with each missing item and its matching series that are not hidden, until fn returns true for
+// that item.
+func (s labelSearch) eachCandidate(ctx context.Context, fn func(item string, id uint32, state visibility) (done bool, _ error)) error {
+	search := func(src labelSource, visibilityOf func(id uint32) (visibility, error)) error {
 		return s.c.missing(src, func(item string, ids []uint32) (done bool, err error) {
 			if ctx.Err() != nil {
 				return false, context.Cause(ctx)
 			}
 			done = s.anyMatch(ids, func(id uint32) (stop bool) {
-				if stop, err = overlaps(id); stop {
-					stop, err = fn(item, id)
+				var state visibility
+				if state, err = visibilityOf(id); state != hidden {
+					stop, err = fn(item, id, state)
 				}
 				return stop || err != nil
 			})
 			return done, err
 		})
 	}
+
 	sel := s.sel
 	if s.block == nil {
-		filter := headRangeFilter{sel, map[uint32]rangeWord{}}
-		return search(sel.headLabels(ctx), filter.overlaps)
+		return search(sel.headLabels(ctx), newHeadFilter(sel).visibilityOf)
 	}
 	return sel.readIndex(ctx, s.block, func() error {
 		r := s.block.r.WithContext(ctx)
 		var postings index.Source = r
+		matches := math.MaxInt
 		if !s.all {
 			postings = r.Among(s.matches)
+			matches = len(s.matches)
 		}
+
+		filter, err := sel.newBlockFilter(ctx, s.block, matches)
+		if err != nil {
+			return err
+		}
+		defer filter.close()
+
 		src := labelSource{Source: index.Cancelable(ctx, postings), hasIsCheap: func(string) bool { return true }, ascending: true}
-		minT, maxT := sel.keeps.span(s.block.ref.ToIndex, sel.minT, sel.maxT)
-		if minT <= s.block.ref.MinT && s.block.ref.MaxT <= maxT { // Every series of a block has samples.
-			return search(src, func(uint32) (bool, error) { return true, nil })
-		}
-		filter := r.RangeFilter(minT, maxT)
-		memory := budget.Meter{Read: budget.Of(ctx)}
-		defer memory.ReleaseTo(0)
-		overlaps := func(ord uint32) (bool, error) {
-			if err := memory.GrowTo(filter.Bytes()); err != nil {
-				return false, err
-			}
-			return filter.Overlaps(ord)
-		}
-		return search(src, overlaps)
+		return search(src, filter.visibilityOf)
 	})
 }
 
@@ -441,20 +477,7 @@ func (s labelSearch) anyMatch(ids []uint32, accept func(uint32) bool) bool {
 
 // check adds the labels of those series that Select would return.
 func (s labelSearch) check(ctx context.Context, ids []uint32) error {
-	for batch := range slices.Chunk(ids, takeBatch) {
-		s.sel.pieces = []found{{head: batch}}
-		if s.block != nil {
-			s.sel.pieces[0] = found{blocks: []foundIn{{s.block, batch}}}
-		}
-		series, err := s.sel.Piece(ctx, 0)
-		if err == nil {
-			err = addLabels(ctx, s.c, series)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.sel.eachBatch(ctx, s.block, ids, func(series []model.Series) error { return addLabels(ctx, s.c, series) })
 }
 
 // addLabels adds series to a result, which stays charged after the selection is closed.

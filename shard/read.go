@@ -61,7 +61,7 @@ func (x *selected) unpackedKey() string {
 
 // visibility returns the retention and the deletes that apply to the series.
 func (x *selected) visibility() (keeps, deletes) {
-	if !x.sel.hidesSeries() {
+	if x.unaffected || !x.sel.hidesSeries() {
 		return x.sel.keeps, nil
 	}
 	return x.sel.keepsOf(x.Key()), x.sel.deletesOf(x.Key())

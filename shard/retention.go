@@ -183,11 +183,9 @@ func (sel *Selection) keepsOf(key []byte) keeps { return sel.retention.narrow(se
 // hidesSeries reports whether the visibility of samples depends on the labels of their series.
 func (sel *Selection) hidesSeries() bool { return sel.deletes != nil || sel.retention != nil }
 
-// hidesSeriesOf is hidesSeries for one block, so that a delete or a rule does not slow down the search of all history.
-func (sel *Selection) hidesSeriesOf(ctx context.Context, b *liveBlock) (bool, error) {
-	if slices.ContainsFunc(sel.deletes, func(d *Delete) bool { return d.Outside != nil || d.reaches(&b.ref) }) {
-		return true, nil
-	}
+// rulesMayHide reports whether retention rules may hide samples of a block, so that a rule does not slow down the search
+// of all history.
+func (sel *Selection) rulesMayHide(ctx context.Context, b *liveBlock) (bool, error) {
 	if sel.retention.separates(b.ref.ToIndex, b.ref.MinT) {
 		return true, nil
 	}

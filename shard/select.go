@@ -55,6 +55,7 @@ type selected struct {
 
 	wanted      bool // it matches, and has something in the selection's range
 	downsampled bool // a block has downsampled data in the range
+	unaffected  bool // it is known that no delete or retention rule applies to its parts
 }
 
 type blockPart struct {
@@ -85,14 +86,15 @@ type Selection struct {
 	renumbered     bool // two series of the head may have one key
 	snapshot       *headSnapshot
 	found          found
-	searched       bool             // the blocks are
-	pieces         []found          // see Divide
-	taken          []*selected      // of the head
-	err            error            // of taking it
-	omitted        *model.Omissions // what is left out of series; nil: nothing may be
-	omittedIndexes *model.Omissions // and of indexes
-	requests       *block.Requests  // to the object store; nil if the range has no tiered block
-	deleteCache    *deleteCache     // nil if the deletes must be matched one by one
+	searched       bool                          // the blocks are
+	pieces         []found                       // see Divide
+	taken          []*selected                   // of the head
+	err            error                         // of taking it
+	omitted        *model.Omissions              // what is left out of series; nil: nothing may be
+	omittedIndexes *model.Omissions              // and of indexes
+	requests       *block.Requests               // to the object store; nil if the range has no tiered block
+	deleteCache    *deleteCache                  // nil if the deletes must be matched one by one
+	deleted        map[*liveBlock]*deletedSeries // see findDeleted
 	memory         budget.Meter
 	implicitRead   *budget.Read      // see chargeTo; may be nil
 	pieceBytes     int64             // the part of memory that is for the latest piece
@@ -262,6 +264,9 @@ func (sel *Selection) searchBlocks(ctx context.Context, fn func(b *liveBlock, or
 			}
 			if b.r.Tiered() && sel.requests == nil {
 				sel.requests = &block.Requests{}
+			}
+			if err := sel.findDeleted(ctx, b, len(ords)); err != nil {
+				return err
 			}
 			return fn(b, ords)
 		})
@@ -447,10 +452,12 @@ func (f *filling) addHead(taken []*selected) {
 
 	f.reserve(len(taken))
 	for _, x := range taken {
-		wanted := x.wanted && (!f.sel.hidesSeries() || !f.sel.mayHide(x.Key()) || f.anyLeft(x))
+		x.unaffected = !slices.ContainsFunc(x.heads, f.sel.mayHidePart) || !f.sel.mayHide(x.Key())
+		wanted := x.wanted && (x.unaffected || f.anyLeft(x))
 		x.wanted = false
 		if y := f.find(x.hash); y != nil { // it has had another number
 			y.heads = append(y.heads, x.heads...)
+			y.unaffected = y.unaffected && x.unaffected
 			x = y
 		} else {
 			f.all = append(f.all, x)
@@ -473,6 +480,7 @@ func (f *filling) add(scan *block.Scan, left int) *selected {
 	x.hash = scan.Hash
 	x.sel = f.sel
 	x.blocks = x.parts[:0]
+	x.unaffected = true
 	f.all = append(f.all, &x.selected)
 	return &x.selected
 }
@@ -482,15 +490,22 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 	lo, hi := sel.keeps.span(b.ref.ToIndex, sel.lo, sel.hi)
 	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
 	scan, shared := b.r.WithContext(ctx).CachedScan(), sel.deletes.bySplit()
+	deleted := sel.deletedIn(b)
 	f.reserve(len(ords))
 	for i, ord := range ords {
+		state := deleted.visibilityOf(ord)
+		if state == hidden && sel.dedups == nil { // A deduplication may have seen the samples before the delete.
+			continue
+		}
+		mayHide := state != visible || sel.retention != nil
+
 		if err := scan.Peek(ord); err != nil {
 			return err
 		}
 		if !scan.Overlaps(lo, hi) {
 			continue
 		}
-		if shared || sel.hidesSeries() || !f.has(scan.Hash) {
+		if shared || mayHide || !f.has(scan.Hash) {
 			if err := scan.LoadKey(); err != nil {
 				return err
 			}
@@ -498,7 +513,7 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 		if shared && !sel.partition.has(scan.BorrowKey()) {
 			continue
 		}
-		hides := sel.hidesSeries() && sel.mayHide(scan.BorrowKey())
+		hides := mayHide && sel.mayHide(scan.BorrowKey())
 		if scan.Downsampled || hides {
 			scan.DecodeChunks()
 		}
@@ -512,6 +527,7 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 		if err := sel.memory.Add(size + (cap(x.blocks)-had)*blockPartBytes); err != nil {
 			return err
 		}
+		x.unaffected = x.unaffected && !hides
 		x.downsampled = x.downsampled || scan.Downsampled && hasIntervals(scan.Chunks, lo, hi)
 		if scan.Overlaps(minT, maxT) && (!hides || sel.anyChunkLeft(b, scan, minT, maxT)) {
 			f.want(x)

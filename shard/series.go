@@ -84,6 +84,8 @@ type generation struct {
 	store
 	to   uint64      // the entry: nothing behind it is here
 	next *generation // the one after it
+	// deleted is set if the entry is a delete that has removed all samples of the generation.
+	deleted bool
 }
 
 // endGeneration makes what is active a generation that ends with an entry.
@@ -359,10 +361,13 @@ type headPart struct {
 	// last is the value of the float at maxT, if hasLast is set. It saves decoding the tail.
 	last    float64
 	hasLast bool
+	deleted bool // see generation, and Selection.isDeleted
 }
 
 // part returns the generation for a reader.
-func (g *generation) part() headPart { return headPart{store: g.store.snapshot(), to: g.to} }
+func (g *generation) part() headPart {
+	return headPart{store: g.store.snapshot(), to: g.to, deleted: g.deleted}
+}
 
 // appendParts appends what a series has in the head, oldest first.
 func (s *series) appendParts(dst []headPart) []headPart {

@@ -276,6 +276,9 @@ func (sel *Selection) copySeries(ids []uint32) (_ []headSeries, numbered int) {
 			if lo, hi := sel.keeps.span(p.to, sel.lo, sel.hi); p.maxT < lo || p.minT > hi {
 				continue
 			}
+			if sel.isDeleted(p) && sel.dedups == nil { // A deduplication may have seen the samples before the delete.
+				continue
+			}
 			minT, maxT := sel.keeps.span(p.to, sel.minT, sel.maxT)
 			x.wanted = x.wanted || p.maxT >= minT && p.minT <= maxT
 			if n != i {
