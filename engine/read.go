@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/labelcount"
 	"github.com/strandline-db/strandline/shard/model/metaowner"
 )
 
@@ -239,6 +240,24 @@ func (p *part) lookUp(ctx context.Context, lookup *shard.LabelLookup) ([]string,
 		return nil, err
 	}
 	return lookup.Result(), nil
+}
+
+// CountLabels implements model.Reader.
+func (p *part) CountLabels(ctx context.Context, reqs []*model.SelectRequest, without string) (*model.LabelCounts, error) {
+	ctx, read := p.db.opts.Budget.Ensure(ctx)
+	defer read.Close()
+	if without != "" && without != p.db.set.PairLabel { // Series that count as one may be in different shards.
+		return labelcount.Selected(ctx, p.SelectStreams, reqs, without)
+	}
+
+	if err := p.verifyAll(); err != nil {
+		return nil, err
+	}
+	counts, err := shard.CountLabels(ctx, p.shards, reqs, without)
+	if err != nil {
+		return nil, err
+	}
+	return counts, p.verifyAll()
 }
 
 // Exemplars implements model.Reader.

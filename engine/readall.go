@@ -48,6 +48,16 @@ func (p *part) readVerified(i int, read func(*shard.Shard) error) error {
 	return p.verify(i, s.Partition())
 }
 
+// verifyAll is verify for all shards. A read that does not expose its selections must call it before and after.
+func (p *part) verifyAll() error {
+	for i, s := range p.shards {
+		if err := p.verify(i, s.Partition()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // whole returns a reader of the current shards. With Options.Replicate, some of them may be empty.
 func (db *DB) whole() *part {
 	p := &part{db: db, shards: db.shards()}
@@ -107,6 +117,11 @@ func (db *DB) LabelNames(ctx context.Context, req *model.SelectRequest) ([]strin
 // LabelValues implements model.Reader. A nil request selects all series at all times.
 func (db *DB) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
 	return readAll(ctx, db, func(p *part) ([]string, error) { return p.LabelValues(ctx, name, req) })
+}
+
+// CountLabels implements model.Reader.
+func (db *DB) CountLabels(ctx context.Context, reqs []*model.SelectRequest, without string) (*model.LabelCounts, error) {
+	return readAll(ctx, db, func(p *part) (*model.LabelCounts, error) { return p.CountLabels(ctx, reqs, without) })
 }
 
 // Exemplars implements model.Reader. A nil request selects all series at all times.

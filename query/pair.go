@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/labelcount"
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
@@ -148,15 +149,11 @@ func (p *PairReader) Scan(ctx context.Context, req *model.SelectRequest, fn func
 		return p.inner.Scan(ctx, req, fn)
 	}
 
-	lookup := *req
-	lookup.LabelLimit = 1
-	lookupCtx, memory := budget.Part(ctx)
-	replicas, err := p.inner.LabelValues(lookupCtx, p.label, &lookup)
-	memory.Close()
+	paired, err := p.selectsPairs(ctx, req)
 	if err != nil {
 		return err
 	}
-	if len(replicas) > 0 {
+	if paired {
 		return model.ScanStreams(ctx, p, req, fn)
 	}
 
@@ -166,6 +163,17 @@ func (p *PairReader) Scan(ctx context.Context, req *model.SelectRequest, fn func
 	unpaired.Matchers = append(slices.Clip(req.Matchers), labels.MustNewMatcher(labels.MatchEqual, p.label, ""))
 	unpaired.Narrowed = append(slices.Clip(req.Narrowed), p.label)
 	return p.inner.Scan(ctx, &unpaired, fn)
+}
+
+// selectsPairs reports whether a request selects a stored series that has the replica label.
+func (p *PairReader) selectsPairs(ctx context.Context, req *model.SelectRequest) (bool, error) {
+	ctx, memory := budget.Part(ctx)
+	defer memory.Close()
+
+	lookup := *req
+	lookup.LabelLimit = 1
+	replicas, err := p.inner.LabelValues(ctx, p.label, &lookup)
+	return len(replicas) > 0, err
 }
 
 // Changes implements model.Reader. For an HA pair, one sample can change which replica is
@@ -386,6 +394,31 @@ func (p *PairReader) LabelNames(ctx context.Context, req *model.SelectRequest) (
 // LabelValues implements model.Reader. It also returns the values of the replica label.
 func (p *PairReader) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
 	return p.inner.LabelValues(ctx, name, req)
+}
+
+// CountLabels implements model.Reader.
+func (p *PairReader) CountLabels(ctx context.Context, reqs []*model.SelectRequest, without string) (*model.LabelCounts, error) {
+	// The storage can ignore only one label, and only for all requests.
+	if !slices.ContainsFunc(reqs, func(req *model.SelectRequest) bool { return !p.raw(req) }) {
+		return p.inner.CountLabels(ctx, reqs, without)
+	}
+	if slices.ContainsFunc(reqs, p.raw) || without != "" && without != p.label {
+		return labelcount.Selected(ctx, p.SelectStreams, reqs, without)
+	}
+
+	// A selection of pairs has the series of whole buckets; see selectStored.
+	stored := slices.Clone(reqs)
+	for k, req := range reqs {
+		paired, err := p.selectsPairs(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		if paired {
+			stored[k] = new(*req)
+			stored[k].MinT, stored[k].MaxT = choiceInput(req.MinT, req.MaxT)
+		}
+	}
+	return p.inner.CountLabels(ctx, stored, p.label)
 }
 
 // Metadata implements model.Reader.

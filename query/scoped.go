@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/labelcount"
 	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
@@ -169,6 +170,18 @@ func (s scopedReader) LabelValues(ctx context.Context, name string, req *model.S
 	return listScoped(ctx, req, func(ctx context.Context, req *model.SelectRequest) ([]string, error) {
 		return s.r.LabelValues(ctx, name, req)
 	}, strings.Compare)
+}
+
+// CountLabels implements model.Reader.
+func (s scopedReader) CountLabels(ctx context.Context, reqs []*model.SelectRequest, without string) (*model.LabelCounts, error) {
+	restricted, _, err := restrict(ctx, reqs...)
+	if err != nil {
+		return nil, err
+	}
+	if scope.Of(ctx).HasFilter() { // The storage cannot apply the filter.
+		return labelcount.Selected(ctx, s.SelectStreams, reqs, without)
+	}
+	return s.r.CountLabels(ctx, restricted, without)
 }
 
 // Exemplars implements model.Reader.

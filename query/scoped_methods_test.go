@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -97,6 +98,11 @@ func readerCalls() map[string]readerCall {
 			require.NoError(t, err)
 			return values
 		},
+		"CountLabels": func(ctx context.Context, t *testing.T, r model.Reader) any {
+			counts, err := r.CountLabels(ctx, []*model.SelectRequest{allSeries()}, "")
+			require.NoError(t, err)
+			return *counts
+		},
 		"Exemplars": func(ctx context.Context, t *testing.T, r model.Reader) any {
 			exemplars, err := r.Exemplars(ctx, allSeries())
 			require.NoError(t, err)
@@ -169,7 +175,7 @@ func TestScopedReadersHideOtherTeams(t *testing.T) {
 	}
 
 	filtered := scope.Filtered(nil, "own", func(ls labels.Labels) bool { return ls.Get("team") == "own" })
-	for _, method := range []string{"SelectStreams", "Scan"} { // A filter supports only these.
+	for _, method := range []string{"SelectStreams", "Scan", "CountLabels"} { // A filter supports only these.
 		for name, r := range readers {
 			revealed := fmt.Sprint(calls[method](scope.With(t.Context(), filtered), t, r))
 			require.NotContains(t, revealed, "secret", "%s of %s", method, name)
@@ -216,6 +222,39 @@ func TestReplicaScopeWithLimit(t *testing.T) {
 				require.Subset(t, want, got)
 			}
 			require.ElementsMatch(t, want, scannedLabels(ctx, t, r), "%s series, %s", name, selectors)
+		}
+	}
+}
+
+// TestCountLabelsMatchesSelection checks the counts of HA pairs in scopes, whose series are stored separately.
+func TestCountLabelsMatchesSelection(t *testing.T) {
+	series := append(replicaSeries(), labels.FromStrings("__name__", "m", "z", "000"), labels.FromStrings("__name__", "single"))
+	r := query.Scoped(query.NewPairReader(openPairStore(t, series), "replica"))
+	request := func(minT int64, name, pattern string) *model.SelectRequest {
+		return &model.SelectRequest{MinT: minT, MaxT: 2000, Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, name, pattern)}}
+	}
+	merged, stored := request(0, "z", ".*[0-6]"), request(0, "replica", "a|b")
+	afterSamples := request(1500, "__name__", ".+")
+
+	for _, ctx := range []context.Context{scope.Unrestricted(t.Context()), withScope(t, `{replica="b"}`), withScope(t, `{replica="a"}`, `{z=~".*[0-4]"}`)} {
+		for i, reqs := range [][]*model.SelectRequest{{allSeries()}, {merged}, {stored}, {afterSamples}, {merged, stored}, {merged, request(0, "z", "0.*")}} {
+			want := map[string]bool{}
+			for _, req := range reqs {
+				for _, ls := range streamedLabels(ctx, t, r, req, model.StreamOptions{}) {
+					want[ls] = true
+				}
+			}
+
+			counts, err := r.CountLabels(ctx, reqs, "")
+			require.NoError(t, err)
+			require.Equal(t, len(want), counts.Series, "requests %d in %s", i, scope.Of(ctx))
+			for name, values := range counts.Labels {
+				for _, v := range values {
+					label := fmt.Sprintf("%s=%q", name, v.Value)
+					others := slices.DeleteFunc(slices.Collect(maps.Keys(want)), func(ls string) bool { return strings.Contains(ls, label) })
+					require.Equal(t, len(want)-len(others), v.Series, "%s of requests %d in %s", label, i, scope.Of(ctx))
+				}
+			}
 		}
 	}
 }

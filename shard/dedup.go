@@ -83,7 +83,7 @@ func (h *head) chooseLocked(c Dedup) {
 			s.hideLast() // the sample at lastT may be gone: a retry of it brings something
 		}
 		if minT, _ := s.activeRange(); s.hasActive() && minT < t {
-			s.endGeneration(c.Index)
+			h.endGenerationLocked(s, c.Index)
 		}
 	}
 	if h.anyWatchLocked() {

@@ -160,7 +160,7 @@ func (h *head) deleteLocked(d *Delete) {
 				h.mu.emptied = append(h.mu.emptied, id)
 			}
 			if minT, maxT := s.activeRange(); s.hasActive() && minT <= d.MaxT && maxT >= d.MinT {
-				s.endGeneration(d.Index)
+				h.endGenerationLocked(s, d.Index)
 				s.lastEnded().deleted = d.has(minT) && d.has(maxT)
 			}
 		}

@@ -86,6 +86,7 @@ func TestDeletes(t *testing.T) {
 						w.purge(r)
 					}
 					w.check(r)
+					w.checkCounts(r.Shard, senderLabel, &model.SelectRequest{MinT: w.now - 8*pair.Bucket, MaxT: w.now})
 				}
 				if w.rng.IntN(4) == 0 {
 					w.sameHash()

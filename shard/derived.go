@@ -7,6 +7,8 @@ type derivedKind uint64
 const (
 	derivedHeadMatches derivedKind = iota + 1
 	derivedDeletedSeries
+	derivedHeadActivity
+	derivedLabelCounts
 )
 
 // derivedKey returns the cache key of a value of this shard. hash identifies the value among those of its kind.

@@ -51,7 +51,7 @@ func (h *head) freeze() *FrozenHead {
 			c.table = append(c.table, tableEntry{s.no, s.key})
 		}
 		if s.hasActive() {
-			s.endGeneration(c.applied)
+			h.endGenerationLocked(s, c.applied)
 		} else if s.older() == nil {
 			s.idle.flushes = oneMore(s.idle.flushes)
 		}

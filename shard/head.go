@@ -50,6 +50,7 @@ type head struct {
 		numbered      uint64 // grows with each series that gets or loses its number
 		tabled        uint64 // numbered, as the manifest's series table has it
 		epoch         uint64 // grows when another replica's state replaces this one
+		ended         uint64 // grows when a generation of a series ends
 		numbering     *numbering
 		samples       int64 // not being flushed
 		minT          int64 // of these

@@ -65,11 +65,7 @@ func (x *cachingIndex) CachedMatches(m *labels.Matcher, search func() ([]uint32,
 
 // extend returns the matches in the snapshot. It evaluates the matcher only for the series that known does not cover.
 func (x *cachingIndex) extend(known *headMatches, m *labels.Matcher) ([]uint32, error) {
-	added := make([]uint32, 0, x.l.end-known.end)
-	for no := known.end; no < x.l.end; no++ {
-		added = append(added, no)
-	}
-
+	added := appendRange(nil, known.end, x.l.end)
 	numbers := slices.Clip(known.numbers)
 	acceptsEmpty := m.Matches("")
 	err := x.eachValueOf(x.ctx, m.Name, added, func(no uint32, value string) error {

@@ -41,7 +41,7 @@ func (h *head) keepLocked(k Keep, cut int64) {
 			s.hideLast() // the sample at lastT is gone: a retry of it brings something
 		}
 		if minT, maxT := s.activeRange(); s.hasActive() && (minT < k.MinT || maxT > k.MaxT) {
-			s.endGeneration(k.Index)
+			h.endGenerationLocked(s, k.Index)
 		}
 	}
 	if h.anyWatchLocked() {

@@ -318,7 +318,7 @@ func (q *querier) collectLabels(ctx context.Context, req *model.SelectRequest, c
 	}
 
 	sel.chargeTo(ctx)
-	if span := sel.snapshot.span; span.MaxT >= sel.lo && span.MinT <= sel.hi {
+	if sel.overlapsHead() {
 		if err := c.searchHead(ctx, labelSearch{sel: sel, c: c}, epoch); err != nil {
 			return err
 		}

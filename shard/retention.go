@@ -118,7 +118,7 @@ func (h *head) separateLocked(index uint64, t int64) {
 			s.hideLast() // the sample at lastT may have expired, so a retry is not a duplicate
 		}
 		if minT, _ := s.activeRange(); s.hasActive() && minT < t {
-			s.endGeneration(index)
+			h.endGenerationLocked(s, index)
 		}
 	}
 }

@@ -118,7 +118,7 @@ func (h *head) sealLocked(s Seal) {
 			x.hideLast() // a replica that has restarted would store a retry, so all must
 		}
 		if x.hasActive() && s.overlaps(x.activeRange()) {
-			x.endGeneration(s.Index)
+			h.endGenerationLocked(x, s.Index)
 		}
 	}
 }

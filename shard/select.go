@@ -201,7 +201,7 @@ func (sel *Selection) MayHave(name string) bool {
 	defer sel.q.head.mu.RUnlock()
 	return sel.snapshot == nil || sel.snapshot.postings == nil || sel.snapshot.postings.HasName(name) ||
 		slices.ContainsFunc(sel.v.blocks, func(b *liveBlock) bool {
-			return b.ref.MaxT >= sel.lo && b.ref.MinT <= sel.hi && b.mayHaveLabel(name)
+			return sel.overlapsBlock(b) && b.mayHaveLabel(name)
 		})
 }
 
@@ -273,6 +273,10 @@ func (sel *Selection) searchBlocks(ctx context.Context, fn func(b *liveBlock, or
 	})
 }
 
+func (sel *Selection) overlapsBlock(b *liveBlock) bool {
+	return b.ref.MaxT >= sel.lo && b.ref.MinT <= sel.hi
+}
+
 // matchBlock returns the ordinals of the matching series of a block.
 func (sel *Selection) matchBlock(ctx context.Context, b *liveBlock) ([]uint32, error) {
 	if sel.onlyExemplars {
@@ -286,7 +290,7 @@ func (sel *Selection) eachBlock(ctx context.Context, fn func(*liveBlock) error) 
 	sel.omitted, sel.omittedIndexes = model.OmissionsOf(ctx)
 	sel.chargeTo(ctx)
 	for _, b := range sel.v.blocks {
-		if b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi || sel.writtenAfter > 0 && b.ref.ToIndex <= sel.writtenAfter {
+		if !sel.overlapsBlock(b) || sel.writtenAfter > 0 && b.ref.ToIndex <= sel.writtenAfter {
 			continue
 		}
 		if err := fn(b); err != nil {

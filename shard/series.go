@@ -88,6 +88,12 @@ type generation struct {
 	deleted bool
 }
 
+// endGenerationLocked is series.endGeneration for a series of the head.
+func (h *head) endGenerationLocked(s *series, to uint64) {
+	s.endGeneration(to)
+	h.mu.ended++
+}
+
 // endGeneration makes what is active a generation that ends with an entry.
 func (s *series) endGeneration(to uint64) {
 	ended := &generation{store: s.active(), to: to}

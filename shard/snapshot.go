@@ -23,6 +23,7 @@ type headSnapshot struct {
 	keys     serieskeys.Packed
 	postings *serieskeys.Table // nil once it has been searched
 	version  uint64            // of postings, which does not change until it has been searched
+	ended    uint64            // see head
 	end      uint32
 	span     model.TimeRange        // of their samples
 	wanted   []uint32               // numbers of the matching series that have not been copied yet
@@ -52,7 +53,7 @@ type headSnapshots struct {
 // snapshotLocked opens a snapshot.
 func (h *head) snapshotLocked() *headSnapshot {
 	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.Packed, postings: h.mu.keys, version: h.mu.keys.Version(),
-		end: h.mu.nextNo, span: h.spanLocked()}
+		ended: h.mu.ended, end: h.mu.nextNo, span: h.spanLocked()}
 	h.snapshots.Lock()
 	defer h.snapshots.Unlock()
 	h.snapshots.all = append(h.snapshots.all, l)
@@ -208,9 +209,14 @@ func (sel *Selection) searchHead(ctx context.Context) ([]uint32, error) {
 	return ids, sel.memory.Add(matchBytes * cap(ids))
 }
 
+// overlapsHead reports whether the snapshot may have samples in the selection's range.
+func (sel *Selection) overlapsHead() bool {
+	return sel.snapshot.span.MaxT >= sel.lo && sel.snapshot.span.MinT <= sel.hi
+}
+
 // matchHead returns the numbers of the matching series that existed when the selection began.
 func (sel *Selection) matchHead(ctx context.Context) (ids []uint32, err error) {
-	if span := sel.snapshot.span; span.MaxT < sel.lo || span.MinT > sel.hi {
+	if !sel.overlapsHead() {
 		return nil, nil
 	}
 

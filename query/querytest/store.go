@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/labelcount"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
@@ -225,6 +226,11 @@ func (s *Store) collect(ctx context.Context, req *model.SelectRequest, each func
 	}
 	slices.Sort(out)
 	return slices.Compact(out), nil
+}
+
+// CountLabels implements model.Reader.
+func (s *Store) CountLabels(ctx context.Context, reqs []*model.SelectRequest, without string) (*model.LabelCounts, error) {
+	return labelcount.Selected(ctx, s.SelectStreams, reqs, without)
 }
 
 // Exemplars implements model.Reader.

@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 const (
@@ -69,69 +70,44 @@ func (a *API) tsdb(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badParam(err, "match[]")
 	}
-	c, err := a.count(ctx, millis(start), millis(end), sets)
+	if len(sets) == 0 {
+		sets = [][]*labels.Matcher{nil}
+	}
+
+	counts, err := a.r.CountLabels(ctx, selectRequests(millis(start), millis(end), sets), "")
 	if err != nil {
 		return nil, err
 	}
-	out := c.top(limit)
+	out := summarizeCounts(counts, limit)
 	out.Head.MinTime, out.Head.MaxTime = millis(start), millis(end)
 	return reflected(out), nil
 }
 
-// census counts series by label and value.
-type census struct {
-	series uint64
-	labels map[string]map[string]uint64
-	memory budget.Meter
-}
-
-// count counts the series that match any of the selectors, or all series if there are none.
-func (a *API) count(ctx context.Context, minT, maxT int64, sets [][]*labels.Matcher) (*census, error) {
-	if len(sets) == 0 {
-		sets = [][]*labels.Matcher{nil}
-	}
-	c := &census{labels: map[string]map[string]uint64{}, memory: budget.Meter{Read: budget.Of(ctx)}}
-	return c, eachLabels(ctx, a.r, selectRequests(minT, maxT, sets), c.add)
-}
-
-func (c *census) add(ls labels.Labels) error {
-	c.series++
-	added := 0
-	ls.Range(func(l labels.Label) {
-		values := c.labels[l.Name]
-		if values == nil {
-			values = map[string]uint64{}
-			c.labels[l.Name] = values
-		}
-		had := len(values)
-		values[l.Value]++
-		added += len(values) - had
-	})
-	if added == 0 {
-		return nil
-	}
-	return c.memory.Add(added*2*stringBytes + int(ls.ByteSize())) // a value keeps all its series' labels alive
-}
-
-// top returns the first entries of each list.
-func (c *census) top(limit int) *cardinality {
+// summarizeCounts returns the first entries of each list.
+func summarizeCounts(counts *model.LabelCounts, limit int) *cardinality {
 	out := &cardinality{}
-	out.Head.Series = c.series
+	out.Head.Series = uint64(counts.Series)
 	metrics, values, bytes, pairs := newTop(limit), newTop(limit), newTop(limit), newTop(limit)
-	for name, counts := range c.labels {
+
+	for name, list := range counts.Labels {
+		prefix := name + "="
 		var size uint64
-		for value, n := range counts {
-			if name == commonmodel.MetricNameLabel {
-				metrics.add(value, n)
-			}
-			pairs.add(name+"="+value, n)
-			size += labels.SizeOfLabels(name, value, n)
+		for _, v := range list {
+			pairs.add(prefix, v.Value, uint64(v.Series))
+			size += labels.SizeOfLabels(name, v.Value, uint64(v.Series))
 		}
-		values.add(name, uint64(len(counts)))
-		bytes.add(name, size)
-		out.Head.LabelPairs += len(counts)
+		values.add("", name, uint64(len(list)))
+		bytes.add("", name, size)
+		out.Head.LabelPairs += len(list)
 	}
-	out.SeriesByMetric, out.ValuesByLabel, out.BytesByLabel, out.SeriesByPair = metrics.list, values.list, bytes.list, pairs.list
+	for _, v := range counts.Labels[commonmodel.MetricNameLabel] {
+		metrics.add("", v.Value, uint64(v.Series))
+	}
+
+	out.SeriesByMetric = metrics.list
+	out.ValuesByLabel = values.list
+	out.BytesByLabel = bytes.list
+	out.SeriesByPair = pairs.list
 	return out
 }
 
@@ -143,13 +119,27 @@ type top struct {
 
 func newTop(limit int) *top { return &top{limit: limit, list: []stat{}} }
 
-func (t *top) add(name string, n uint64) {
-	s := stat{name, n}
+// add adds an entry whose name consists of two parts. Most entries are rejected before these are joined.
+func (t *top) add(prefix, name string, n uint64) {
+	if len(t.list) == t.limit {
+		last := &t.list[t.limit-1]
+		if n < last.Value || n == last.Value && !joinedLess(prefix, name, last.Name) {
+			return
+		}
+		t.list = t.list[:t.limit-1]
+	}
+
+	s := stat{prefix + name, n}
 	i, _ := slices.BinarySearchFunc(t.list, s, func(a, b stat) int {
 		return cmp.Or(cmp.Compare(b.Value, a.Value), cmp.Compare(a.Name, b.Name))
 	})
-	if i == t.limit {
-		return
+	t.list = slices.Insert(t.list, i, s)
+}
+
+// joinedLess reports whether prefix+name sorts before other. It does not allocate.
+func joinedLess(prefix, name, other string) bool {
+	if rest, found := strings.CutPrefix(other, prefix); found {
+		return name < rest
 	}
-	t.list = slices.Insert(t.list[:min(len(t.list), t.limit-1)], i, s)
+	return prefix < other
 }

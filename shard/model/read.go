@@ -13,7 +13,7 @@ import (
 // with others. A method stops early when ctx ends. To add behaviour to a Reader, use [Wrap] instead of embedding it.
 //
 // The storage charges the read in ctx (see package budget) for a stream until it is closed, and for
-// label names, label values and exemplars until the read is closed. To release those earlier, call
+// label names, label values, label counts and exemplars until the read is closed. To release those earlier, call
 // the method with a budget.Part.
 type Reader interface {
 	// SelectStreams returns, for each request, the series that match and may have samples in the range. All streams
@@ -25,12 +25,16 @@ type Reader interface {
 	// administrative work should use it unless it requires an order or one snapshot of all shards.
 	Scan(ctx context.Context, req *SelectRequest, fn func(Series) error) error
 
-	// The next three methods require a request. No caller may modify the result of these or of Metadata, which remains valid.
+	// The next four methods require a request. No caller may modify the result of these or of Metadata, which remains valid.
 
 	// LabelNames returns the sorted label names of the matching series.
 	LabelNames(ctx context.Context, req *SelectRequest) ([]string, error)
 	// LabelValues returns the sorted values of one label among the matching series.
 	LabelValues(ctx context.Context, name string, req *SelectRequest) ([]string, error)
+	// CountLabels counts the series that SelectStreams would return for any of the requests, which must not set MaxSeries
+	// or Limit. Unless without is empty, series that differ only in that label count as one, which lacks it. Each shard
+	// may be read from its own snapshot.
+	CountLabels(ctx context.Context, reqs []*SelectRequest, without string) (*LabelCounts, error)
 	// Exemplars returns the matching series that have exemplars in the range, sorted by labels.
 	Exemplars(ctx context.Context, req *SelectRequest) ([]SeriesExemplars, error)
 	// Metadata returns what is known of the metric, or of all metrics when metric is "". See also metaowner.Of.
@@ -225,6 +229,18 @@ func (c *Columns) Floats(from int) (n int64) {
 		n += int64(represented)
 	}
 	return n
+}
+
+// LabelCounts has the size of a set of series, and the number of them that have each label.
+type LabelCounts struct {
+	Series int
+	Labels map[string][]ValueCount // by label name, in no order
+}
+
+// ValueCount is a label value and the number of series that have it, which is positive.
+type ValueCount struct {
+	Value  string
+	Series int
 }
 
 // SeriesExemplars are the exemplars of one series, in order of time.

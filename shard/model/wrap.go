@@ -30,7 +30,7 @@ type Middleware struct {
 
 // Wrap returns a Reader that reads from r through m. No way of selecting series bypasses m.Select.
 //
-// LabelNames, LabelValues, Exemplars and Metadata are passed to r unchanged.
+// LabelNames, LabelValues, CountLabels, Exemplars and Metadata are passed to r unchanged.
 func Wrap(r Reader, m Middleware) Reader {
 	if m.Select == nil {
 		m.Select = func(ctx context.Context, reqs []*SelectRequest, next SelectFunc) ([]*Stream, error) {
@@ -130,6 +130,11 @@ func (w *wrapper) LabelNames(ctx context.Context, req *SelectRequest) ([]string,
 // LabelValues implements Reader.
 func (w *wrapper) LabelValues(ctx context.Context, name string, req *SelectRequest) ([]string, error) {
 	return w.inner.LabelValues(ctx, name, req)
+}
+
+// CountLabels implements Reader.
+func (w *wrapper) CountLabels(ctx context.Context, reqs []*SelectRequest, without string) (*LabelCounts, error) {
+	return w.inner.CountLabels(ctx, reqs, without)
 }
 
 // Exemplars implements Reader.

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/labelcount"
 	"github.com/strandline-db/strandline/shard/model/topology"
 )
 
@@ -101,6 +102,32 @@ func TestIsolatedReplica(t *testing.T) {
 			require.Equal(t, test.age, age, "%+v", test.wanted)
 		}
 	})
+}
+
+// TestCountLabelsOfLocalAndRemoteShards compares the sum of the nodes with a count of the merged selection.
+func TestCountLabelsOfLocalAndRemoteShards(t *testing.T) {
+	for _, placement := range [][]string{{"n1 n2", "n1 n2"}, {"n1 n2", "n2"}, {"n2", "n2"}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newFakeCluster(t, placement...)
+			c.write("n1", 1)
+			c.write("n2", 1)
+			r := c.nodes["n1"].svc.Reader()
+
+			for without, series := range map[string]int{"": 10, "s": 1} {
+				reqs := []*model.SelectRequest{everything(), everything()}
+				want, err := labelcount.Selected(t.Context(), r.SelectStreams, reqs, without)
+				require.NoError(t, err)
+				got, err := r.CountLabels(t.Context(), reqs, without)
+				require.NoError(t, err)
+
+				require.Equal(t, series, got.Series, "%v without %q", placement, without)
+				require.Len(t, got.Labels, len(want.Labels))
+				for name, values := range want.Labels {
+					require.ElementsMatch(t, values, got.Labels[name])
+				}
+			}
+		})
+	}
 }
 
 // TestPartialRead has a shard whose only replica is on an unreachable node.

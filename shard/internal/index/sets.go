@@ -78,6 +78,29 @@ func AnyCommon(a, b []uint32, accept func(uint32) bool) bool {
 	return false
 }
 
+// CountCommon returns the number of elements that are in both sorted sets. It takes little time if b has all numbers
+// in the range of a.
+func CountCommon(a, b []uint32) (n int) {
+	if len(a) == 0 {
+		return 0
+	}
+
+	first, last := a[0], a[len(a)-1]
+	b = b[postings.Gallop(b, 0, first):]
+	if span := uint64(last - first); span < uint64(len(b)) && b[span] == last {
+		return len(a)
+	}
+
+	AnyCommon(a, b, func(uint32) bool {
+		n++
+		return false
+	})
+	return n
+}
+
+// Subtract removes the elements of b from a, and returns the rest. Both are sorted sets.
+func Subtract(a, b []uint32) []uint32 { return without(a[:0], a, b) }
+
 // without appends to dst what is in a and not in b. dst may be a[:0].
 func without(dst, a, b []uint32) []uint32 {
 	i, j := 0, 0
