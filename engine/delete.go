@@ -20,8 +20,8 @@ var (
 	ErrDeletes = errors.New("too many deletions are pending; send POST /api/v1/admin/tsdb/clean_tombstones as an admin without a scope, and retry when it has completed")
 )
 
-// MaxPendingDeletes is the limit of Stats.Deletes, at which Delete fails with ErrDeletes. Each read compares its
-// series with all of them.
+// MaxPendingDeletes is the limit of Stats.Deletes, at which Delete fails with ErrDeletes. The first read of a block
+// after a delete searches its index for each of them.
 const MaxPendingDeletes = 128
 
 const (

@@ -115,7 +115,7 @@ type Options struct {
 	// of other series' samples. An idle series is evicted from memory and read from blocks.
 	// Default: 15 minutes.
 	IdleAfter time.Duration
-	// IndexCacheBytes is the maximum size of the block index cache. The cache for the order of selected
+	// IndexCacheBytes is the maximum size of the index cache. The cache for the order of selected
 	// series may use half as much again. Default: 32 MiB.
 	IndexCacheBytes int64
 	// MaxOpenFiles is the maximum number of block files that are open for reading and flushing.

@@ -60,6 +60,14 @@
 //     blobwriter.go). ReadWindows instead copies their columns directly from the chunks or rollups,
 //     unless samples must be merged or filtered (readhistograms.go, reducehistograms.go).
 //
+// Lookups avoid selecting series. Label names and values (labels.go) and the counts of labels (labelcounts.go) come from
+// the postings, filtered by the time ranges and deletes of the series (visibility.go). A search for exemplars considers
+// only the series that have some (exemplars.go).
+//
+// Reads keep what they derive from an index in Options.IndexCache (derived.go): the matches of regular expressions in the
+// head (headmatches.go), the series of a block that deletes match (deletedseries.go), and counts. Each entry records the
+// state that it is valid for, so writes invalidate nothing and no entry is ever stale.
+//
 // # How a delete frees disk space
 //
 // A delete hides samples immediately. Their disk space is freed later, when the blocks that contain

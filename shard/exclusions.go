@@ -12,7 +12,7 @@ import (
 // exclusions are the series of the head or of a block that match a selection, but are not known to be visible. The
 // lists are sorted.
 type exclusions struct {
-	all       []uint32 // may also have numbers that belong to no series
+	all       []uint32 // may also have other series; must not be modified
 	uncertain []uint32 // a subset of all
 }
 
@@ -29,20 +29,33 @@ func (e *exclusions) bytes() int { return matchBytes * (cap(e.all) + cap(e.uncer
 
 // blockExclusions must be called within readIndex.
 func (sel *Selection) blockExclusions(ctx context.Context, b *liveBlock) (excluded exclusions, _ error) {
-	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
-	if minT <= b.ref.MinT && b.ref.MaxT <= maxT && !sel.hidesSeries() {
+	if sel.coversBlock(b) && !sel.hidesSeries() {
 		return excluded, nil
 	}
 
-	ords, err := sel.matchBlock(ctx, b)
-	if err != nil {
-		return excluded, err
+	var ords []uint32
+	var err error
+	matches := math.MaxInt
+	if len(sel.matchers) > 0 {
+		if ords, err = sel.matchBlock(ctx, b); err != nil {
+			return excluded, err
+		}
+		matches = len(ords)
 	}
-	filter, err := sel.newBlockFilter(ctx, b, len(ords))
+	filter, err := sel.newBlockFilter(ctx, b, matches)
 	if err != nil {
 		return excluded, err
 	}
 	defer filter.close()
+
+	if deleted, ok := filter.onlyHidden(); ok {
+		return exclusions{all: deleted}, nil
+	}
+	if len(sel.matchers) == 0 {
+		if ords, err = b.r.WithContext(ctx).All(); err != nil {
+			return excluded, err
+		}
+	}
 
 	for batch := range slices.Chunk(ords, takeBatch) {
 		if ctx.Err() != nil {
@@ -112,13 +125,13 @@ func (sel *Selection) checkActivity(numbers []uint32, activity *headActivity, ex
 	sel.q.head.mu.RLock()
 	defer sel.q.head.mu.RUnlock()
 
-	var room [2]headPart
+	var room [2]headSpan
 	for _, no := range numbers {
-		parts, _ := sel.snapshot.partsLocked(room[:0], no)
-		excluded.add(no, sel.visibilityOfParts(parts))
+		spans, _ := sel.snapshot.spansLocked(room[:0], no)
+		excluded.add(no, sel.visibilityOfSpans(spans))
 
-		newest := parts[max(0, len(parts)-1):]
-		if sel.visibilityOfParts(newest) != visible || newest[0].to != math.MaxUint64 {
+		newest := spans[max(0, len(spans)-1):]
+		if sel.visibilityOfSpans(newest) != visible || newest[0].to != math.MaxUint64 {
 			activity.others = append(activity.others, no)
 			continue
 		}

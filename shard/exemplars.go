@@ -33,12 +33,15 @@ func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (out []
 		each = sel.eachFilled
 	}
 
+	cols := model.Columns{Context: ctx}
+	r := sel.reader(&cols)
+	defer sel.release(r, &cols)
+	r.onlyExemplars = true
+
 	result := budget.Meter{Read: budget.Of(ctx)}
-	r := seriesReader{ctx: ctx, omit: sel.omit, onlyExemplars: true, memory: result}
-	defer r.memory.ReleaseTo(0)
 	err = each(ctx, func(x *selected) error {
 		r.plan = x.planner.plan(readKind{exemplars: true})
-		if err := x.gather(&r); err != nil || len(r.ex) == 0 {
+		if err := x.gather(r); err != nil || len(r.ex) == 0 {
 			return err
 		}
 

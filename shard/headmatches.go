@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"unsafe"
@@ -65,14 +64,20 @@ func (x *cachingIndex) CachedMatches(m *labels.Matcher, search func() ([]uint32,
 
 // extend returns the matches in the snapshot. It evaluates the matcher only for the series that known does not cover.
 func (x *cachingIndex) extend(known *headMatches, m *labels.Matcher) ([]uint32, error) {
-	added := appendRange(nil, known.end, x.l.end)
 	numbers := slices.Clip(known.numbers)
 	acceptsEmpty := m.Matches("")
-	err := x.eachValueOf(x.ctx, m.Name, added, func(no uint32, value string) error {
-		if m.Matches(value) != acceptsEmpty {
-			numbers = append(numbers, no)
+
+	var values []string
+	for batch := range slices.Chunk(appendRange(nil, known.end, x.l.end), takeBatch) {
+		values = x.appendValues(values[:0], m.Name, batch)
+		for i, value := range values {
+			if x.ctx.Err() != nil { // A regular expression can be slow.
+				return nil, context.Cause(x.ctx)
+			}
+			if m.Matches(value) != acceptsEmpty {
+				numbers = append(numbers, batch[i])
+			}
 		}
-		return x.ctx.Err() // A regular expression can be slow.
-	})
-	return numbers, cmp.Or(context.Cause(x.ctx), err)
+	}
+	return numbers, nil
 }

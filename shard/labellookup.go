@@ -2,11 +2,11 @@ package shard
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -33,8 +33,8 @@ type LabelLookup struct {
 	mu        struct {
 		sync.Mutex
 		// first is the result of the first search that found anything. It is immutable, so searches read it without a lock.
-		first stringSet
-		idle  []stringSet // the results of the other searches; a new search continues one of them
+		first *stringSet
+		idle  []*stringSet // the results of the other searches; a new search continues one of them
 	}
 }
 
@@ -50,6 +50,7 @@ func LookUpValues(name string, req *model.SelectRequest) *LabelLookup {
 
 func newLabelLookup(req *model.SelectRequest, collector func(labelSet) labelCollector) *LabelLookup {
 	l := &LabelLookup{req: req, collector: collector}
+	l.mu.first = &stringSet{}
 	if req.LabelLimit > 0 {
 		l.limit = &labelLimit{max: req.LabelLimit}
 	}
@@ -71,17 +72,17 @@ func (l *LabelLookup) acquire() labelSet {
 	defer l.mu.Unlock()
 	last := len(l.mu.idle) - 1
 	if last < 0 {
-		return labelSet{shared: l.mu.first, own: stringSet{}, limit: l.limit}
+		return labelSet{shared: l.mu.first, own: &stringSet{}, limit: l.limit}
 	}
 	own := l.mu.idle[last]
 	l.mu.idle = l.mu.idle[:last]
 	return labelSet{shared: l.mu.first, own: own, limit: l.limit}
 }
 
-func (l *LabelLookup) release(found stringSet) {
+func (l *LabelLookup) release(found *stringSet) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.mu.first) == 0 {
+	if l.mu.first.Len() == 0 {
 		l.mu.first = found
 	} else {
 		l.mu.idle = append(l.mu.idle, found)
@@ -97,38 +98,40 @@ func (l *LabelLookup) Result() []string {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	items := slices.AppendSeq(make([]string, 0, len(l.mu.first)), maps.Keys(l.mu.first))
+	items := slices.Clone(l.mu.first.All())
 	for _, set := range l.mu.idle {
-		items = slices.AppendSeq(items, maps.Keys(set))
+		items = append(items, set.All()...)
 	}
 	slices.Sort(items)
 	return slices.Compact(items)
 }
 
-type stringSet map[string]struct{}
+// stringSet keeps the order in which items were added. A block adds them sorted, so the result is sorted quickly.
+type stringSet = serieskeys.LabelSet
 
 // labelSet has the items that one search can skip. It only writes to own.
 type labelSet struct {
-	shared, own stringSet
+	shared, own *stringSet
 	limit       *labelLimit // may be nil
 }
 
-func (s labelSet) len() int { return len(s.shared) + len(s.own) }
+func (s labelSet) len() int { return s.shared.Len() + s.own.Len() }
 
 // lacks reports whether an item would be added to the result.
 func (s labelSet) lacks(item string) bool {
 	if s.limit.excludes(item) {
 		return false
 	}
-	if _, found := s.shared[item]; found {
+	if _, found := s.shared.Find(model.KeyBytes(item)); found {
 		return false
 	}
-	_, found := s.own[item]
+	_, found := s.own.Find(model.KeyBytes(item))
 	return !found
 }
 
+// addItem adds an item for which lacks is true.
 func (s labelSet) addItem(item string) int {
 	item = strings.Clone(item)
-	s.own[item] = struct{}{}
+	s.own.Add(item)
 	return setEntryBytes + len(item) + s.limit.add(item)
 }

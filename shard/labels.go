@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/internal/index"
+	"github.com/strandline-db/strandline/shard/internal/postings"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -25,6 +26,7 @@ type labelCollector interface {
 	// addSeries adds the items of a series. Like addItem, it returns the bytes by which the result has grown.
 	addSeries(key []byte) int
 	addItem(item string) int
+	lacks(item string) bool
 	// missing calls visit with postings of each item in src that is not in the result. It may divide the postings of an
 	// item among several calls, until visit returns true.
 	missing(src labelSource, visit visitFunc) error
@@ -74,6 +76,24 @@ func (x *headLabelIndex) Has(name string) (_ []uint32, err error) {
 	return x.all, err
 }
 
+// Values implements index.Source for a lookup, whose keep rejects the values that it has found. It first emits only the
+// newest series of a value, which is usually enough, so that the lookup need not decode the postings of all series.
+func (x *headLabelIndex) Values(name, prefix string, keep func(string) bool, emit func(string, []uint32) error) error {
+	if keep == nil {
+		return x.snapshotIndex.Values(name, prefix, keep, emit)
+	}
+
+	ids := make([]uint32, 1)
+	return x.l.postings.EachValue(x.h.mu.RLocker(), name, prefix, keep, func(value string, list postings.List) error {
+		ids[0] = list.Last()
+		if err := emit(value, ids[:1]); err != nil || list.Len() == 1 || !keep(value) {
+			return err
+		}
+		ids = list.AppendTo(ids[:0])
+		return emit(value, ids[:len(ids)-1])
+	})
+}
+
 type labelNames struct {
 	labelSet
 	matchers   []*labels.Matcher
@@ -88,7 +108,7 @@ func (labelNames) fewMatches(ords []uint32, blockSeries int) bool {
 
 func (c labelNames) searchHead(ctx context.Context, s labelSearch, epoch uint64) error {
 	if c.filters() {
-		return s.searchHead(ctx)
+		return s.scanAll(ctx)
 	}
 
 	cache, key, end := &s.sel.q.headNames, headNamesKey(c.matchers), s.sel.snapshot.end
@@ -101,8 +121,11 @@ func (c labelNames) searchHead(ctx context.Context, s labelSearch, epoch uint64)
 	if s.matches, err = s.sel.searchHead(ctx); err != nil {
 		return err
 	}
-	if len(s.matches) == 0 || s.fewMatches() {
-		return s.run(ctx)
+	if len(s.matches) == 0 {
+		return nil
+	}
+	if s.fewMatches() {
+		return s.readHead(ctx, snapshotIndex{s.sel.q.head, s.sel.snapshot}.nameReader())
 	}
 
 	if known, err = known.extend(ctx, s.sel.headLabels(ctx), s.matches, end, c.lacks); err != nil {
@@ -110,7 +133,7 @@ func (c labelNames) searchHead(ctx context.Context, s labelSearch, epoch uint64)
 	}
 	cache.put(key, known)
 	s.c = labelNames{labelSet: c.labelSet, matchers: c.matchers, candidates: known.names}
-	return s.run(ctx)
+	return s.scanPostings(ctx)
 }
 
 func (c labelNames) hasAll(_ context.Context, r *block.Reader) (bool, error) {
@@ -219,7 +242,7 @@ func (c labelValues) hasAll(ctx context.Context, r *block.Reader) (bool, error) 
 
 func (c labelValues) searchHead(ctx context.Context, s labelSearch, _ uint64) (err error) {
 	if c.filters() {
-		return s.searchHead(ctx)
+		return s.scanAll(ctx)
 	}
 	if s.matches, err = s.sel.searchHead(ctx); err != nil {
 		return err
@@ -227,39 +250,19 @@ func (c labelValues) searchHead(ctx context.Context, s labelSearch, _ uint64) (e
 
 	// Every shard has most values of a label, but only its share of the series.
 	head := snapshotIndex{s.sel.q.head, s.sel.snapshot}
-	if len(s.matches) > seriesPerValue*head.countValues(c.name) && !s.fewMatches() {
+	if len(s.matches) > seriesPerValue*head.countValues(c.name)+s.sel.snapshot.byNo.held/oneLabelPostingsPerSeries {
 		return s.scanPostings(ctx)
 	}
-	return c.readHeadValues(ctx, s, head)
+	return s.readHead(ctx, head.valueReader(c.name))
 }
 
-// seriesPerValue is the number of series in the head whose values can be read in the time that it takes to search the
-// postings of one value.
-const seriesPerValue = 2
-
-// readHeadValues adds the values of the matching series.
-func (c labelValues) readHeadValues(ctx context.Context, s labelSearch, head snapshotIndex) error {
-	memory := budget.Meter{Read: budget.Of(ctx)}
-	filter := newHeadFilter(s.sel)
-	var unchecked []uint32
-
-	err := head.eachValueOf(ctx, c.name, s.matches, func(no uint32, value string) error {
-		if !c.lacks(value) {
-			return nil
-		}
-		switch state, _ := filter.visibilityOf(no); state {
-		case visible:
-			return memory.Add(c.addItem(value))
-		case uncertain:
-			unchecked = append(unchecked, no)
-		}
-		return nil
-	})
-	if err := cmp.Or(err, memory.Flush()); err != nil {
-		return err
-	}
-	return s.check(ctx, unchecked)
-}
+const (
+	// seriesPerValue is the number of series in the head whose values can be read in the time that it takes to search
+	// the postings of one value, without decoding them.
+	seriesPerValue = 2
+	// oneLabelPostingsPerSeries is postingsPerSeries for a scan of only one label.
+	oneLabelPostingsPerSeries = 8 * postingsPerSeries
+)
 
 func (c labelValues) addSeries(key []byte) int {
 	v := model.KeyValue(key, c.name)
@@ -337,17 +340,34 @@ type labelSearch struct {
 	all     bool       // every series that the collector offers matches
 }
 
-// searchHead evaluates the matchers only if the collector cannot apply them.
-func (s labelSearch) searchHead(ctx context.Context) (err error) {
-	s.all = s.c.filters()
-	if s.all {
-		return s.scanPostings(ctx)
-	}
+// scanAll is scanPostings for a collector that applies the matchers itself.
+func (s labelSearch) scanAll(ctx context.Context) error {
+	s.all = true
+	return s.scanPostings(ctx)
+}
 
-	if s.matches, err = s.sel.searchHead(ctx); err != nil {
-		return err
+// readHead adds the items in the keys of the matching series. They stay charged after the selection is closed.
+func (s labelSearch) readHead(ctx context.Context, reader itemReader) error {
+	memory := budget.Meter{Read: budget.Of(ctx)}
+	items := make([]string, 0, min(len(s.matches), takeBatch))
+	var unchecked []uint32
+
+	for batch := range slices.Chunk(s.matches, takeBatch) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+
+		items, unchecked = s.sel.readHeadItems(items[:0], unchecked, batch, reader)
+		for _, item := range items {
+			if !s.c.lacks(item) {
+				continue
+			}
+			if err := memory.Add(s.c.addItem(item)); err != nil {
+				return err
+			}
+		}
 	}
-	return s.run(ctx)
+	return cmp.Or(memory.Flush(), s.check(ctx, unchecked))
 }
 
 // searchBlock evaluates the matchers only if the collector cannot apply them and the block may add to the result.
@@ -362,7 +382,7 @@ func (s labelSearch) searchBlock(ctx context.Context) error {
 		if s.all {
 			return nil
 		}
-		s.matches, err = index.Select(index.Cancelable(ctx, r), s.sel.matchers)
+		s.matches, err = r.Select(s.sel.matchers)
 		return err
 	})
 	if err == nil && s.all {
@@ -376,7 +396,11 @@ func (s labelSearch) searchBlock(ctx context.Context) error {
 	if err := memory.Add(matchBytes * cap(s.matches)); err != nil {
 		return err
 	}
-	return s.run(ctx)
+
+	if s.fewMatches() {
+		return s.check(ctx, s.matches)
+	}
+	return s.scanPostings(ctx)
 }
 
 // postingsPerSeries is about how many postings can be scanned in the time that it takes to read one
@@ -391,13 +415,6 @@ func (s labelSearch) fewMatches() bool {
 	return s.c.fewMatches(s.matches, s.block.r.Meta().Series)
 }
 
-func (s labelSearch) run(ctx context.Context) error {
-	if len(s.matches) == 0 || s.fewMatches() {
-		return s.check(ctx, s.matches)
-	}
-	return s.scanPostings(ctx)
-}
-
 // scanPostings adds the missing items that a matching series has. They stay charged after the selection is closed.
 func (s labelSearch) scanPostings(ctx context.Context) error {
 	memory := budget.Meter{Read: budget.Of(ctx)}
@@ -405,19 +422,22 @@ func (s labelSearch) scanPostings(ctx context.Context) error {
 	// Uncertain series must be read. Try the first of each item, and the others only if that leaves any missing.
 	for _, firstOnly := range []bool{true, false} {
 		var unchecked []uint32
+		var pending []string // their items
 		err := s.eachCandidate(ctx, func(item string, id uint32, state visibility) (bool, error) {
 			if state == visible {
 				return true, memory.Add(s.c.addItem(item))
 			}
 			unchecked = append(unchecked, id)
+			if firstOnly {
+				pending = append(pending, item)
+			}
 			return firstOnly, nil
 		})
 		if err := cmp.Or(err, memory.Flush()); err != nil {
 			return err
 		}
 
-		complete := s.c.len() + len(unchecked)
-		if err := s.check(ctx, index.SortSet(unchecked)); err != nil || s.c.len() == complete {
+		if err := s.check(ctx, index.SortSet(unchecked)); err != nil || !slices.ContainsFunc(pending, s.c.lacks) {
 			return err
 		}
 	}
@@ -449,10 +469,10 @@ func (s labelSearch) eachCandidate(ctx context.Context, fn func(item string, id 
 	}
 	return sel.readIndex(ctx, s.block, func() error {
 		r := s.block.r.WithContext(ctx)
-		var postings index.Source = r
+		var lists index.Source = r
 		matches := math.MaxInt
 		if !s.all {
-			postings = r.Among(s.matches)
+			lists = r.Among(s.matches)
 			matches = len(s.matches)
 		}
 
@@ -462,7 +482,7 @@ func (s labelSearch) eachCandidate(ctx context.Context, fn func(item string, id 
 		}
 		defer filter.close()
 
-		src := labelSource{Source: index.Cancelable(ctx, postings), hasIsCheap: func(string) bool { return true }, ascending: true}
+		src := labelSource{Source: index.Cancelable(ctx, lists), hasIsCheap: func(string) bool { return true }, ascending: true}
 		return search(src, filter.visibilityOf)
 	})
 }

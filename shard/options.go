@@ -21,7 +21,7 @@ type Options struct {
 	WarmDir, ColdDir string
 	FS               vfs.FS // the machine's, if nil
 	Logger           *slog.Logger
-	IndexCache       *block.Cache   // for what selections read of blocks' indexes; nil: none
+	IndexCache       *block.Cache   // for what selections read of or derive from indexes; nil: none
 	Bucket           *block.Bucket  // reads the chunks of tiered blocks; nil if there is no object store
 	Partition        *Partition     // for Rebuild, if the manifest is lost; nil if the shard has not taken part in a split
 	Budget           *budget.Budget // for reads whose context has no budget.Read; may be nil

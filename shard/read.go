@@ -120,6 +120,7 @@ func (sel *Selection) release(r *seriesReader, dst *model.Columns) {
 	r.ctx = nil
 	r.omit = nil
 	r.plan = nil
+	r.onlyExemplars = false
 	r.memory = budget.Meter{}
 	sel.q.readers.put(r)
 }

@@ -456,7 +456,8 @@ func (f *filling) addHead(taken []*selected) {
 
 	f.reserve(len(taken))
 	for _, x := range taken {
-		x.unaffected = !slices.ContainsFunc(x.heads, f.sel.mayHidePart) || !f.sel.mayHide(x.Key())
+		// A delete that applies to any generation is later than the oldest.
+		x.unaffected = len(x.heads) == 0 || !f.sel.mayHideHeadUpTo(x.heads[0].to) || !f.sel.mayHide(x.Key())
 		wanted := x.wanted && (x.unaffected || f.anyLeft(x))
 		x.wanted = false
 		if y := f.find(x.hash); y != nil { // it has had another number

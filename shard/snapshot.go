@@ -118,6 +118,45 @@ func (l *headSnapshot) partsLocked(dst []headPart, no uint32) ([]headPart, serie
 	return s.appendParts(dst), s.key
 }
 
+// headSpan is a headPart without its samples.
+type headSpan struct {
+	minT, maxT int64
+	to         uint64
+	deleted    bool
+}
+
+func (p *headPart) span() headSpan { return headSpan{p.minT, p.maxT, p.to, p.deleted} }
+
+func (g *generation) span() headSpan { return headSpan{g.minT, g.maxT, g.to, g.deleted} }
+
+// spansLocked is partsLocked for a caller that needs no samples. It copies a fraction of the memory.
+func (l *headSnapshot) spansLocked(dst []headSpan, no uint32) ([]headSpan, serieskeys.Ref) {
+	if saved, changed := l.saved[no]; changed {
+		for i := range saved.parts {
+			dst = append(dst, saved.parts[i].span())
+		}
+		return dst, saved.key
+	}
+	s := l.byNo.seen(no)
+	if s == nil {
+		return dst, 0
+	}
+
+	for _, flushed := range l.flushed {
+		for _, g := range flushed.of(no) {
+			dst = append(dst, g.span())
+		}
+	}
+	for g := s.older(); g != nil; g = g.next {
+		dst = append(dst, g.span())
+	}
+	if s.hasActive() {
+		minT, maxT := s.activeRange()
+		dst = append(dst, headSpan{minT: minT, maxT: maxT, to: math.MaxUint64})
+	}
+	return dst, s.key
+}
+
 // takeBatch is the number of series that are copied while writes wait. That takes less than 1 ms.
 const takeBatch = 1024
 
@@ -282,7 +321,7 @@ func (sel *Selection) copySeries(ids []uint32) (_ []headSeries, numbered int) {
 			if lo, hi := sel.keeps.span(p.to, sel.lo, sel.hi); p.maxT < lo || p.minT > hi {
 				continue
 			}
-			if sel.isDeleted(p) && sel.dedups == nil { // A deduplication may have seen the samples before the delete.
+			if sel.isDeleted(p.span()) && sel.dedups == nil { // A deduplication may have seen the samples before the delete.
 				continue
 			}
 			minT, maxT := sel.keeps.span(p.to, sel.minT, sel.maxT)
@@ -330,10 +369,10 @@ func (sel *Selection) EndSnapshot() {
 func (sel *Selection) appendInRange(dst []tableEntry, ids []uint32) []tableEntry {
 	sel.q.head.mu.RLock()
 	defer sel.q.head.mu.RUnlock()
-	var room [2]headPart
+	var room [2]headSpan
 	for _, no := range ids {
-		parts, key := sel.snapshot.partsLocked(room[:0], no)
-		if slices.ContainsFunc(parts, func(p headPart) bool { return p.maxT >= sel.lo && p.minT <= sel.hi }) {
+		spans, key := sel.snapshot.spansLocked(room[:0], no)
+		if slices.ContainsFunc(spans, func(p headSpan) bool { return p.maxT >= sel.lo && p.minT <= sel.hi }) {
 			dst = append(dst, tableEntry{no, key})
 		}
 	}

@@ -1,9 +1,6 @@
 package shard
 
 import (
-	"context"
-	"slices"
-
 	"github.com/strandline-db/strandline/shard/internal/postings"
 	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 )
@@ -82,40 +79,32 @@ func (x snapshotIndex) countValues(name string) int {
 	return x.l.postings.CountValues(name)
 }
 
-// eachValueOf calls fn for those of some series that have a label, with its value. It stops at the first error.
-func (x snapshotIndex) eachValueOf(ctx context.Context, name string, numbers []uint32, fn func(no uint32, value string) error) error {
-	var values [valueBatch]string
-	for batch := range slices.Chunk(numbers, valueBatch) {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-
-		x.readValues(values[:], name, batch)
-		for i, no := range batch {
-			if values[i] == "" {
-				continue
-			}
-			if err := fn(no, values[i]); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+// valueReader returns a reader that requires the head's lock.
+func (x snapshotIndex) valueReader(name string) *serieskeys.ValueReader {
+	x.h.mu.RLock()
+	defer x.h.mu.RUnlock()
+	return x.l.postings.ValueReader(name)
 }
 
-// valueBatch is the number of series for which eachValueOf acquires the lock once.
-const valueBatch = 128
+// nameReader returns a reader that requires the head's lock.
+func (x snapshotIndex) nameReader() *serieskeys.NameReader {
+	x.h.mu.RLock()
+	defer x.h.mu.RUnlock()
+	return x.l.postings.NameReader()
+}
 
-// readValues stores the value that each of some series has for a label in dst. That of an unknown series is "".
-func (x snapshotIndex) readValues(dst []string, name string, numbers []uint32) {
+// appendValues appends the value that each of some series has for a label. That of an unknown series is "".
+func (x snapshotIndex) appendValues(dst []string, name string, numbers []uint32) []string {
 	x.h.mu.RLock()
 	defer x.h.mu.RUnlock()
 
 	reader := x.l.postings.ValueReader(name)
-	for i, no := range numbers {
-		dst[i] = ""
+	for _, no := range numbers {
+		value := ""
 		if s := x.l.byNo.seen(no); s != nil {
-			dst[i] = reader.In(s.key)
+			value = reader.In(s.key)
 		}
+		dst = append(dst, value)
 	}
+	return dst
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -18,29 +19,53 @@ const (
 )
 
 // isDeleted reports whether a delete has removed all samples of a part. The head may be newer than the selection.
-func (sel *Selection) isDeleted(p *headPart) bool { return p.deleted && p.to <= sel.applied }
+func (sel *Selection) isDeleted(p headSpan) bool { return p.deleted && p.to <= sel.applied }
 
-// mayHidePart reports whether a delete or a retention rule may apply to a part. A delete ends the generations that it
-// affects, so none applies to the active one.
-func (sel *Selection) mayHidePart(p headPart) bool {
-	return sel.retention != nil || sel.deletes != nil && p.to <= sel.deletes.last()
+// mayHideHeadUpTo reports whether a delete or a retention rule may apply to a generation that ends at a log index. A
+// delete ends the generations that it affects, so none applies to the active one.
+func (sel *Selection) mayHideHeadUpTo(to uint64) bool {
+	return sel.retention != nil || sel.deletes != nil && to <= sel.deletes.last()
 }
 
-// visibilityOfParts returns the visibility of a series in the head.
-func (sel *Selection) visibilityOfParts(parts []headPart) visibility {
+// visibilityOfSpans returns the visibility of a series in the head.
+func (sel *Selection) visibilityOfSpans(spans []headSpan) visibility {
 	result := hidden
-	for i := range parts {
-		p := &parts[i]
+	for _, p := range spans {
 		minT, maxT := sel.keeps.span(p.to, sel.minT, sel.maxT)
 		switch {
 		case p.maxT < minT || p.minT > maxT || sel.isDeleted(p):
-		case sel.mayHidePart(*p):
+		case sel.mayHideHeadUpTo(p.to):
 			result = uncertain
 		default:
 			return visible
 		}
 	}
 	return result
+}
+
+// readHeadItems appends the label names or values that read finds in the keys of the visible series among some of the
+// head. It appends the uncertain series to unchecked.
+func (sel *Selection) readHeadItems(items []string, unchecked, numbers []uint32, read itemReader) ([]string, []uint32) {
+	sel.q.head.mu.RLock()
+	defer sel.q.head.mu.RUnlock()
+
+	var room [2]headSpan
+	for _, no := range numbers {
+		spans, key := sel.snapshot.spansLocked(room[:0], no)
+		switch sel.visibilityOfSpans(spans) {
+		case visible:
+			items = read.AppendNew(items, key)
+		case uncertain:
+			unchecked = append(unchecked, no)
+		}
+	}
+	return items, unchecked
+}
+
+// itemReader reads label names or values from the keys of the head, under its lock.
+type itemReader interface {
+	// AppendNew appends those of a key. It may omit those that it has appended before.
+	AppendNew(dst []string, key serieskeys.Ref) []string
 }
 
 // headFilter has the visibility of the series in a selection's snapshot. Each acquisition of the head's lock can wait
@@ -87,13 +112,13 @@ func (f headFilter) check(from, to uint32) (word visibilityWord) {
 	sel.q.head.mu.RLock()
 	defer sel.q.head.mu.RUnlock()
 
-	var room [2]headPart
+	var room [2]headSpan
 	for no := from; no < to; no++ {
 		bit := uint64(1) << (no % 64)
 		word.checked |= bit
 
-		parts, _ := sel.snapshot.partsLocked(room[:0], no)
-		switch sel.visibilityOfParts(parts) {
+		spans, _ := sel.snapshot.spansLocked(room[:0], no)
+		switch sel.visibilityOfSpans(spans) {
 		case visible:
 			word.visible |= bit
 		case uncertain:
@@ -122,10 +147,21 @@ func (sel *Selection) newBlockFilter(ctx context.Context, b *liveBlock, matches 
 	}
 
 	f := &blockFilter{deleted: sel.deletedIn(b), hasRules: hasRules, memory: budget.Meter{Read: budget.Of(ctx)}}
-	if minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT); minT > b.ref.MinT || maxT < b.ref.MaxT {
-		f.inRange = b.r.WithContext(ctx).RangeFilter(minT, maxT)
+	if !sel.coversBlock(b) {
+		f.inRange = b.r.WithContext(ctx).RangeFilter(sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT))
 	}
 	return f, nil
+}
+
+// coversBlock reports whether all samples of a block are in the selection's range.
+func (sel *Selection) coversBlock(b *liveBlock) bool {
+	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
+	return minT <= b.ref.MinT && b.ref.MaxT <= maxT
+}
+
+// onlyHidden returns the hidden series, if it is known that all others are visible.
+func (f *blockFilter) onlyHidden() (_ []uint32, ok bool) {
+	return f.deleted.wholly.set, f.inRange == nil && !f.hasRules && !f.deleted.unknown && len(f.deleted.partly.set) == 0
 }
 
 func (f *blockFilter) close() { f.memory.ReleaseTo(0) }

@@ -13,6 +13,9 @@
 // Scan holds one series page. A block keeps the four chunk pages that were read last, and as many repeatedly read
 // ones as fit in the cache's spare memory. The cache can also limit the number of open files.
 //
+// The file does not list the series that have exemplars. [Reader.SelectWithExemplars] derives that list from the series
+// pages, and keeps it in the cache.
+//
 // Files are read with ReadAt instead of mmap, so a disk failure causes an error, not a signal. Every
 // section has a CRC32C that is verified each time the section is read from disk. Corruption is
 // reported as a *model.CorruptionError.

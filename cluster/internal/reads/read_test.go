@@ -109,7 +109,6 @@ func TestCountLabelsOfLocalAndRemoteShards(t *testing.T) {
 	for _, placement := range [][]string{{"n1 n2", "n1 n2"}, {"n1 n2", "n2"}, {"n2", "n2"}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newFakeCluster(t, placement...)
-			c.write("n1", 1)
 			c.write("n2", 1)
 			r := c.nodes["n1"].svc.Reader()
 

@@ -12,7 +12,7 @@
 // # Memory and concurrency
 //
 // The caller owns the slices that Select, LabelNames and LabelValues return. They never modify the
-// slices of a Source whose postings are not compressed.
+// slices of a Source whose postings are not compressed, or those of a [MatchCache].
 //
 // The postings of the head are compressed (see shard/internal/postings). Select intersects them without
 // decoding more than it needs.

@@ -40,6 +40,9 @@ func (l *List) IsConsecutive() (first uint32, ok bool) { return l.open.first, le
 // Len returns the size of the set.
 func (l *List) Len() int { return int(l.len) }
 
+// Last returns the highest number. The list must not be empty.
+func (l *List) Last() uint32 { return l.open.last }
+
 // Bytes returns the memory that the list refers to.
 func (l *List) Bytes() int {
 	if l.closed == nil {

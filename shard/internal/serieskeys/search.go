@@ -47,29 +47,6 @@ func (k *Table) HasName(name string) bool { return k.name(name).series > 0 }
 // CountValues returns the number of values that a search of a label name visits.
 func (k *Table) CountValues(name string) int { return len(k.name(name).values) }
 
-// ValueReader reads the value of one label name from keys, without unpacking them. It requires the lock of its table.
-type ValueReader struct {
-	table    *Table
-	name     string
-	position uint32 // in Table.names; noName if no key has the label
-}
-
-// ValueReader returns the reader for a label name.
-func (k *Table) ValueReader(name string) ValueReader { return ValueReader{k, name, k.byName[name]} }
-
-// In returns the value in a key, or "" if that lacks the label. The result requires no lock.
-func (v ValueReader) In(ref Ref) string {
-	if v.position == noName {
-		return ""
-	}
-	for r := v.table.read(ref); r.more(); {
-		if n := r.next(); v.table.entries[n].name == v.position {
-			return valueOf(v.table.labels[n], v.name)
-		}
-	}
-	return ""
-}
-
 // SeriesByName yields the label names in use, each with the number of series that have it.
 func (k *Table) SeriesByName(yield func(string, int) bool) {
 	for _, name := range k.names[noName+1:] {

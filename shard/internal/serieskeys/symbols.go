@@ -116,6 +116,9 @@ type LabelSet struct {
 
 // Find returns the number of a label, if it is in the set.
 func (s *LabelSet) Find(label []byte) (_ uint32, known bool) {
+	if len(s.labels) == 0 { // This saves hashing the label.
+		return 0, false
+	}
 	return s.index.find(s.labels, borrow(label), hashLabel(borrow(label)))
 }
 
@@ -128,6 +131,9 @@ func (s *LabelSet) Add(label string) uint32 {
 
 // Label returns the label with number n.
 func (s *LabelSet) Label(n uint32) string { return s.labels[n] }
+
+// All returns the labels by number. The caller must not modify the slice.
+func (s *LabelSet) All() []string { return s.labels }
 
 // Len returns the number of labels.
 func (s *LabelSet) Len() int { return len(s.labels) }
