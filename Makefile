@@ -10,7 +10,7 @@ LDFLAGS := -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 # go.mod selects the version of Prometheus.
 PROMETHEUS_VERSION := $(shell awk '$$1 == "github.com/prometheus/prometheus" {print $$2}' go.mod)
 PROMETHEUS := $(foreach program,prometheus promtool,github.com/prometheus/prometheus/cmd/$(program)@$(PROMETHEUS_VERSION))
-VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.154.1
+VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics@v1.154.1
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 RCLONE := 1.73.3
 MINIO := 2025.01.20.14.49.07
@@ -519,8 +519,10 @@ soak: setup $(TESTTIER) ## run the fault tests at full size; takes several hours
 # cgo, which gives it a faster zstd.
 PEERS := $(CACHE)/peers
 
+# Its go.mod has a replace directive, so `go install` accepts it only as a dependency of another module.
 $(PEERS)/%:
-	CGO_ENABLED=1 GOBIN=$(PEERS) go install $(subst /app/victoria-metrics@,/app/$*@,$(VICTORIA))
+	mkdir -p $(PEERS)/module; cd $(PEERS)/module; echo 'module peers' >go.mod; go get $(VICTORIA); \
+	CGO_ENABLED=1 GOBIN=$(PEERS) go install -mod=mod $(firstword $(subst @, ,$(VICTORIA)))/app/$*
 
 peers: $(PEERS)/victoria-metrics ## build the VictoriaMetrics version that the benchmarks compare with
 
@@ -551,6 +553,10 @@ endif
 
 bench-query: build setup peers ## compare queries with VictoriaMetrics and Prometheus; BASELINE=BINARY adds an earlier Strandline
 	go run ./bench query $(if $(BASELINE),--baseline $(BASELINE))
+
+.PHONY: bench-breadth
+bench-breadth: build setup peers ## compare the CPU time of every feature with the cheaper peer, worst first; ROWS=REGEXP selects rows; BASELINE as for bench-query
+	go run ./bench breadth $(if $(ROWS),--rows '$(value ROWS)') $(if $(BASELINE),--baseline $(BASELINE)) $(call save,breadth)
 
 bench-day: build setup peers ## compare a steady state of rules and dashboards with VictoriaMetrics and Prometheus
 	go run ./bench day $(call save,day)

@@ -8,6 +8,7 @@
 //	go run ./bench capacity [--limits LIST]             series with the labels of Kubernetes that fit in a memory limit
 //	go run ./bench day [--modes LIST]                   the steady state of repeated rules and dashboards
 //	go run ./bench query [--quick] [--sets LIST]        latency and CPU time of queries, remote read, export and lookups
+//	go run ./bench breadth [--rows REGEXP] [--small]    CPU time of every protocol, lookup and operation, with the worst ratio first
 //	go run ./bench months [--data DIR]                  query latency, memory and disk usage with months and years of data
 //	go run ./bench kubernetes [--data DIR]              ingestion and queries with the labels, churn and joins of Kubernetes
 //	go run ./bench aging [--only LIST] [--data DIR]     memory, CPU time and disk usage with 500,000 and 5 million ended series
@@ -63,6 +64,24 @@
 //
 // The report ends with the mean and the worst ratio for each kind of request and each other server. With
 // --baseline BINARY, the benchmark fails unless every response equals that of the earlier binary.
+//
+// # Every feature
+//
+// The breadth benchmark measures each feature at a usual size, which the name of a row states, and at ten times that. It
+// checks the number of stored samples after writes, and that Strandline returns as many results as Prometheus. One client
+// sends one request at a time. Scraping, Kafka and migration have their own benchmarks.
+//
+//	writes   Requests have series with six labels. Strandline syncs each to disk, and the peers do not. A round includes the
+//	         flush that makes its samples visible in VictoriaMetrics, which keeps no Pushgateway groups.
+//	reads    The store has an hour of the Kubernetes data described below, with 1,250 pods and 20,000 series. The reads are
+//	         repeated after a restart that has moved it to blocks. Result caches are bypassed, and responses use gzip.
+//	rules    Each group has 14 recording and 6 alerting rules over 100 series. The evaluation includes their ingestion.
+//	library  Package embedded is compared with prometheus/tsdb and its engine. Each receives prepared labels of its own
+//	         type, and syncs each batch. They run in this process, so --baseline does not affect them.
+//
+// --rows selects rows, and skips the setup that they do not need:
+//
+//	go run ./bench breadth --rows 'influx|label values.*head' --small --baseline BINARY
 //
 // # Sick node
 //

@@ -11,8 +11,6 @@ import (
 	"runtime/pprof"
 	"slices"
 	"time"
-
-	"github.com/strandline-db/strandline/bench/peers"
 )
 
 // embedRun is the state of the benchmark that compares the engine with prometheus/tsdb as a library.
@@ -189,13 +187,5 @@ func (r *embedRun) cpuTime(library, name string, fn func() error) (_ time.Durati
 		}
 		defer pprof.StopCPUProfile()
 	}
-	before, err := peers.CPU(os.Getpid())
-	if err != nil {
-		return 0, err
-	}
-	if err := fn(); err != nil {
-		return 0, err
-	}
-	after, err := peers.CPU(os.Getpid())
-	return after - before, err
+	return processTime(os.Getpid(), fn)
 }

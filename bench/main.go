@@ -29,7 +29,7 @@ func run(ctx context.Context, args []string) error {
 		"scrape": scrapeBench, "files": filesBench, "split": runSplitBench, "kubernetes": kubernetesBench, "capacity": capacityBench,
 		"changes": changesBench, "otlp": otlpBench, "day": dayBench, "import-history": importHistoryBench, "forward": forwardBench,
 		"aging": agingBench, "aged-store": writeAgedStore, "scale-out": scaleOutBench, "copy": copyBench, "embed": embedBench,
-		"disk": diskBench, "late-sender": lateSenderBench,
+		"disk": diskBench, "late-sender": lateSenderBench, "breadth": breadthBench,
 	}
 	if len(args) > 0 && args[0] == "hops" { // a child process of the cluster benchmark
 		return runHops(args[1:])
