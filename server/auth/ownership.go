@@ -146,10 +146,11 @@ func (t *team) readByPeers() (read []selector) {
 	if t.Scope != nil {
 		return nil
 	}
-	for _, other := range t.others() {
-		rest := without(t.own, slices.Concat(other.own, other.shared))
-		if len(rest) > 0 {
-			read = append(read, without(t.own, rest)...)
+
+	for _, own := range t.own {
+		readsOnlySome := func(other *team) bool { return len(without(t.own, slices.Concat(other.own, other.shared))) > 0 }
+		if slices.ContainsFunc(t.listers[selectorText(own)], readsOnlySome) {
+			read = append(read, own)
 		}
 	}
 	return sortedSelectors(read)

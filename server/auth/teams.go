@@ -55,7 +55,9 @@ type team struct {
 	// ownedByOthers are the shared selectors that another team owns.
 	ownedByOthers []selector
 	all           map[string]*team // Authenticator.teams
-	hasTeams      bool             // any team is configured, so that series can have TeamLabel
+	// listers has the teams that own or share each selector, by its text. All teams use the same map.
+	listers  map[string][]*team
+	hasTeams bool // any team is configured, so that series can have TeamLabel
 	// original is the scope that all editors once had, if it must keep the team's name as its value of TeamLabel although
 	// it no longer contains widest. It is usually nil.
 	original atomic.Pointer[scope.Scope]
@@ -90,17 +92,22 @@ func (a *Authenticator) addTeams(o *Options) error {
 				"or grant access to all series with `scope: everything`", id.credential(), id.Team))
 		}
 	}
+
+	members := map[string][]Identity{}
 	for _, id := range a.known {
 		if a.teams[id.Team] == nil {
 			a.teams[id.Team] = &team{Team: Team{Name: id.Team}, tenantLabel: o.TenantLabel}
 		}
+		members[id.Team] = append(members[id.Team], id)
 	}
+
 	a.divideSelectors()
 	for _, t := range a.teams {
 		t.all = a.teams
 		t.hasTeams = a.HasTeams()
-		t.findScope(a.known)
+		t.findScope(members[t.Name])
 	}
+
 	a.operator = a.teams[""].newAccess(nil, nil)
 	a.operator.Caller = nil
 	a.operator.guardsLabel = false
@@ -162,30 +169,38 @@ func (a *Authenticator) listClaims() []claim {
 // divideSelectors decides which selectors each team owns. None owns a selector to which several have the same claim.
 func (a *Authenticator) divideSelectors() {
 	claims := a.listClaims()
-	byText := map[string][]claim{}
-	for _, c := range claims {
-		byText[c.text] = append(byText[c.text], c)
-	}
+	owners := ownersOf(claims)
 	for _, t := range a.teams {
 		t.shared = selectorsOf(t.AlsoReads)
 	}
+
 	a.claims = map[string][]string{}
 	for _, c := range claims {
 		t := a.teams[c.team]
 		if c.strength > claimToRead {
 			t.changes = append(t.changes, c.selector)
 		}
-		rival := func(other claim) bool { return other.team != c.team && other.strength >= c.strength }
-		if !slices.ContainsFunc(byText[c.text], rival) {
+
+		owner := owners[c.text]
+		if owner == c.team {
 			t.own = append(t.own, c.selector)
 			continue
 		}
 		t.shared = append(t.shared, c.selector)
-		if hasOwner(byText[c.text]) {
+		if owner != "" {
 			t.ownedByOthers = append(t.ownedByOthers, c.selector)
 		}
 		if c.strength > claimToRead {
 			a.claims[c.text] = append(a.claims[c.text], c.team)
+		}
+	}
+
+	listers := map[string][]*team{}
+	for _, t := range a.teams {
+		t.listers = listers
+		for _, ms := range slices.Concat(t.own, t.shared) {
+			text := selectorText(ms)
+			listers[text] = append(listers[text], t)
 		}
 	}
 }
@@ -193,10 +208,20 @@ func (a *Authenticator) divideSelectors() {
 // disputed returns the shared selectors that are not in AlsoReads. Another team has at least the same claim to them.
 func (t *team) disputed() []selector { return t.shared[len(selectorsOf(t.AlsoReads)):] }
 
-// hasOwner reports whether one of the claims to a selector is stronger than all others.
-func hasOwner(claims []claim) bool {
-	strongest := slices.MaxFunc(claims, func(x, y claim) int { return x.strength - y.strength })
-	return !slices.ContainsFunc(claims, func(c claim) bool { return c.team != strongest.team && c.strength == strongest.strength })
+// ownersOf returns the team whose claim to each selector is stronger than all others, or "", by the text of the selector.
+func ownersOf(claims []claim) map[string]string {
+	owners := map[string]string{}
+	strongest := map[string]int{}
+	for _, c := range claims {
+		strength, isClaimed := strongest[c.text]
+		if !isClaimed || c.strength > strength {
+			owners[c.text] = c.team
+			strongest[c.text] = c.strength
+		} else if c.strength == strength {
+			owners[c.text] = ""
+		}
+	}
+	return owners
 }
 
 // SharedSelectors returns the selectors that are in the scope of several teams, with the names of the teams that
@@ -216,12 +241,12 @@ func (a *Authenticator) DividedTeams() (names []string) {
 }
 
 // findScope sets the editors of the team, and the scope of its rules.
-func (t *team) findScope(known map[entry]Identity) {
+func (t *team) findScope(members []Identity) {
 	if t.Scope != nil {
 		t.whole = anyOf(slices.Concat(selectorsOf(t.Scope), selectorsOf(t.AlsoReads)))
 	}
-	for _, id := range known {
-		if id.Team == t.Name && id.Role.Allows(Editor) {
+	for _, id := range members {
+		if id.Role.Allows(Editor) {
 			id.Scope = t.whole.Narrow(id.Scope)
 			t.editors = append(t.editors, id)
 		}
