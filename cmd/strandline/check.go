@@ -79,13 +79,14 @@ to serve. FILE can be omitted if --config.file names a Prometheus configuration 
 			if file != "" && c.FileIsEmpty() {
 				return fmt.Errorf("%s: the file has no settings, so the server would run with its defaults and without authentication", file)
 			}
-			if err := app.Check(c); err != nil {
+			warnings, err := app.Check(c)
+			if err != nil {
 				if file != "" {
 					err = fmt.Errorf("%s: %w", file, err)
 				}
 				return err
 			}
-			for _, warning := range app.Warnings(c) {
+			for _, warning := range warnings {
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
 			}
 			if testStore {

@@ -15,13 +15,22 @@ import (
 
 // Check returns every reason why Run would reject valid settings: errors in rule files, the scrape
 // configuration, certificates, the listen address and the cluster settings. It does not listen or open the storage.
-func Check(c *config.Config) error {
-	var errs []error
-	if loaded, err := collect.Load(c); err != nil {
-		errs = append(errs, err)
-	} else {
+//
+// If there is none, it returns the warnings that Run would log, such as sections of the scrape configuration that have no effect.
+func Check(c *config.Config) (warnings []string, _ error) {
+	loaded, err := collect.Load(c)
+	if err == nil {
 		c = loaded.Settings
 	}
+	if err := errors.Join(err, checkSettings(c)); err != nil {
+		return nil, err
+	}
+	return append(c.Warnings(), loaded.Warnings...), nil
+}
+
+// checkSettings is the part of Check that follows loading the Prometheus configuration file.
+func checkSettings(c *config.Config) error {
+	var errs []error
 	if _, err := loadRules(c); err != nil {
 		errs = append(errs, err)
 	}
@@ -59,16 +68,6 @@ func Check(c *config.Config) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// Warnings returns the warnings that Run would log about settings that pass Check, such as sections
-// of the scrape configuration that have no effect.
-func Warnings(c *config.Config) []string {
-	loaded, err := collect.Load(c)
-	if err != nil {
-		return nil
-	}
-	return append(loaded.Settings.Warnings(), loaded.Warnings...)
 }
 
 // checkListen returns an error if a server with these options may not listen on the address.

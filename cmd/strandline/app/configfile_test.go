@@ -74,10 +74,11 @@ func TestSectionsThatRequireASetting(t *testing.T) {
 		settings, err := config.Load([]byte(c.settings), map[string]string{"config.file": file})
 		require.NoError(t, err)
 
+		_, err = Check(settings)
 		if c.wantErr == "" {
-			require.NoError(t, Check(settings), "%+v", c)
+			require.NoError(t, err, "%+v", c)
 		} else {
-			require.ErrorContains(t, Check(settings), c.wantErr, "%+v", c)
+			require.ErrorContains(t, err, c.wantErr, "%+v", c)
 		}
 	}
 }

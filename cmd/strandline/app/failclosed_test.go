@@ -105,7 +105,8 @@ func TestEachPortHasItsOwnInsecureSetting(t *testing.T) {
 		const node = "listen: 0.0.0.0:9595\ncluster-node: n1\ncluster-peers: n1=192.0.2.1:9701\n"
 		c, err := config.Load([]byte(node+settings), map[string]string{"data": t.TempDir()})
 		require.NoError(t, err)
-		return Check(c)
+		_, err = Check(c)
+		return err
 	}
 
 	err := check("insecure: true")

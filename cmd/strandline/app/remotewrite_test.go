@@ -39,7 +39,8 @@ func TestInvalidRemoteWrite(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte("remote_write: "+section), 0o600))
 		c, err := config.Load(nil, map[string]string{"config.file": file, "remote-write": "true"})
 		require.NoError(t, err)
-		require.ErrorContains(t, Check(c), want, section)
+		_, err = Check(c)
+		require.ErrorContains(t, err, want, section)
 	}
 }
 

@@ -52,7 +52,8 @@ func TestScrapeReload(t *testing.T) {
 	require.Contains(t, text, "ec2_sd_configs is not supported")
 	c, err := settings()
 	require.NoError(t, err)
-	require.ErrorContains(t, Check(c), "ec2_sd_configs is not supported")
+	_, err = Check(c)
+	require.ErrorContains(t, err, "ec2_sd_configs is not supported")
 	f.await("/api/v1/targets", `"scrapePool":"first"`)
 
 	setJob("second", "")

@@ -35,7 +35,6 @@ import (
 	"github.com/strandline-db/strandline/server/internal/alertmanagersd"
 	"github.com/strandline-db/strandline/server/internal/providers"
 	"github.com/strandline-db/strandline/server/internal/redact"
-	"github.com/strandline-db/strandline/server/textfile"
 )
 
 const (
@@ -179,14 +178,14 @@ type mainFile struct {
 func (c *Config) loadMainFile(path string) error {
 	c.Files = append(c.Files, path)
 	var f mainFile
-	text, err := readYAML(path, &f)
+	doc, err := readYAML(path, &f)
 	if err != nil {
 		return err
 	}
 	if f.Global != nil {
 		c.Global = *f.Global
 	}
-	if err := c.reportIgnored(path, text, f.Other); err != nil {
+	if err := c.reportIgnored(path, doc, f.Other); err != nil {
 		return err
 	}
 	if err := c.addJobs(path, f.Jobs); err != nil {
@@ -213,7 +212,7 @@ func (c *Config) loadMainFile(path string) error {
 		}
 	}
 	if c.Settings != nil {
-		return c.loadWholeFile(path, text)
+		return c.loadWholeFile(path, doc)
 	}
 	if len(c.Jobs) == 0 {
 		c.warnf("%s: the file has no scrape_configs", path)
@@ -238,24 +237,9 @@ func explainYAMLError(text string) string {
 	return text
 }
 
-// readYAML decodes a file strictly, as Prometheus does, and returns its text.
-func readYAML(path string, out any) ([]byte, error) {
-	text, err := textfile.Read(path)
-	if err != nil {
-		return nil, err
-	}
-	if err = yaml.UnmarshalStrict(text, out); err == nil {
-		err = textfile.OneDocument(text)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %s", path, explainYAMLError(err.Error()))
-	}
-	return text, nil
-}
-
 // reportIgnored adds a warning for each key of Prometheus that has no effect. Any other
 // top-level key is an error.
-func (c *Config) reportIgnored(path string, text []byte, sections map[string]any) error {
+func (c *Config) reportIgnored(path string, doc *document, sections map[string]any) error {
 	const wholeFile = "pass the file with --config.file instead of --scrape-config"
 	advice := map[string]string{
 		"alerting":                      wholeFile,
@@ -280,7 +264,7 @@ func (c *Config) reportIgnored(path string, text []byte, sections map[string]any
 		}
 	}
 	var raw struct{ Global map[string]any }
-	if err := yaml.Unmarshal(text, &raw); err != nil {
+	if err := doc.decodeKnown(&raw); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(advice)) {

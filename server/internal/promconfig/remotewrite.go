@@ -22,27 +22,27 @@ type RemoteWrite struct {
 
 // remoteWriteSection decodes only remote_write, with entries of type T.
 type remoteWriteSection[T any] struct {
-	Entries T              `yaml:"remote_write"`
-	Other   map[string]any `yaml:",inline"`
+	Entries T             `yaml:"remote_write"`
+	Other   otherSections `yaml:",inline"`
 }
 
-// loadRemoteWrite sets c.RemoteWrite from the text of the main file. A section that is not enabled is not
+// loadRemoteWrite sets c.RemoteWrite from the main file. A section that is not enabled is not
 // validated, because it can use features that only Prometheus has.
-func (c *Config) loadRemoteWrite(path string, text []byte) error {
+func (c *Config) loadRemoteWrite(path string, doc *document) error {
 	if !c.sources.RemoteWrite {
 		var f remoteWriteSection[any]
-		err := yaml.Unmarshal(text, &f)
+		err := doc.decode(&f)
 		entries, isList := f.Entries.([]any)
 		c.Settings.SkipsRemoteWrite = len(entries) > 0 || !isList && f.Entries != nil
 		return err
 	}
 
 	var parsed remoteWriteSection[[]*config.RemoteWriteConfig]
-	if err := yaml.UnmarshalStrict(text, &parsed); err != nil {
+	if err := doc.decode(&parsed); err != nil {
 		return errors.New(explainYAMLError(err.Error()))
 	}
 	var raw remoteWriteSection[[]any] // a marshaled RemoteWriteConfig would hide a change of a secret
-	if err := yaml.Unmarshal(text, &raw); err != nil {
+	if err := doc.decode(&raw); err != nil {
 		return err
 	}
 	c.Settings.RemoteWrite = map[string]string{}

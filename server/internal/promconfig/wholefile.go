@@ -10,7 +10,6 @@ import (
 	commonconfig "github.com/prometheus/common/config"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/model/labels"
-	"go.yaml.in/yaml/v2"
 
 	serverconfig "github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/internal/redact"
@@ -22,7 +21,7 @@ type wholeFileSections struct {
 	RuleFiles []string              `yaml:"rule_files"`
 	Alerting  config.AlertingConfig `yaml:"alerting"`
 	OTLP      *config.OTLPConfig    `yaml:"otlp"`
-	Other     map[string]any        `yaml:",inline"`
+	Other     otherSections         `yaml:",inline"`
 }
 
 // ignoref reports a part of the file that has no effect.
@@ -34,10 +33,10 @@ func (c *Config) ignoref(format string, args ...any) {
 	c.Settings.Ignored = append(c.Settings.Ignored, redact.Text(fmt.Sprintf(format, args...)))
 }
 
-// loadWholeFile sets c.Settings and c.Alerting from the text of the main file.
-func (c *Config) loadWholeFile(path string, text []byte) error {
+// loadWholeFile sets c.Settings and c.Alerting from the main file.
+func (c *Config) loadWholeFile(path string, doc *document) error {
 	var f wholeFileSections
-	if err := yaml.UnmarshalStrict(text, &f); err != nil {
+	if err := doc.decode(&f); err != nil {
 		return fmt.Errorf("%s: %s", path, explainYAMLError(err.Error()))
 	}
 	if f.Global["evaluation_interval"] != nil {
@@ -52,10 +51,10 @@ func (c *Config) loadWholeFile(path string, text []byte) error {
 		}
 		c.Settings.OTLP = f.OTLP
 	}
-	if err := c.loadRemoteWrite(path, text); err != nil {
+	if err := c.loadRemoteWrite(path, doc); err != nil {
 		return fmt.Errorf("%s: remote_write: %w", path, err)
 	}
-	if err := c.loadRetention(text); err != nil {
+	if err := c.loadRetention(doc); err != nil {
 		return fmt.Errorf("%s: storage: %w", path, err)
 	}
 	c.Settings.ExternalLabels = c.expandExternalLabels(path)
@@ -78,13 +77,13 @@ func (c *Config) loadWholeFile(path string, text []byte) error {
 }
 
 // loadRetention records the retention of Prometheus in c.Settings. It does not validate the rest of the storage section.
-func (c *Config) loadRetention(text []byte) error {
+func (c *Config) loadRetention(doc *document) error {
 	var f struct {
 		Storage struct {
 			TSDB struct{ Retention config.TSDBRetentionConfig }
 		}
 	}
-	if err := yaml.Unmarshal(text, &f); err != nil {
+	if err := doc.decodeKnown(&f); err != nil {
 		return errors.New(explainYAMLError(err.Error()))
 	}
 
