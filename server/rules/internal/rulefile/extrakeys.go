@@ -3,11 +3,9 @@ package rulefile
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"regexp"
 	"slices"
 
-	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 	"go.yaml.in/yaml/v3"
@@ -34,9 +32,8 @@ var unknownKey = regexp.MustCompile(`^(line \d+): field (.*) not found in type (
 
 // parseRuleFile is rulefmt.Parse, except that it accepts the metadata of a rule, and ignores or explains the keys of vmalert.
 // These keys do not hide the errors of the rules.
-func parseRuleFile(data []byte, p parser.Parser) (*rulefmt.RuleGroups, []error) {
-	logger := slog.New(slog.DiscardHandler)
-	parsed, errs := rulefmt.Parse(data, false, model.UTF8Validation, p, logger)
+func parseRuleFile(doc *document, p parser.Parser) (*rulefmt.RuleGroups, []error) {
+	parsed, errs := doc.groups(doc.decodeStrictly, p)
 	typeErr, ok := errors.AsType[*yaml.TypeError](errors.Join(errs...))
 	if !ok {
 		return parsed, errs
@@ -66,6 +63,6 @@ func parseRuleFile(data []byte, p parser.Parser) (*rulefmt.RuleGroups, []error) 
 		return parsed, errs
 	}
 
-	parsed, errs = rulefmt.Parse(data, true, model.UTF8Validation, p, logger)
-	return parsed, slices.Concat(keyErrs, metadataErrors(data), errs)
+	parsed, errs = doc.groups(doc.root.Decode, p)
+	return parsed, slices.Concat(keyErrs, metadataErrors(&doc.root), errs)
 }

@@ -78,11 +78,11 @@ type groupNode struct {
 }
 
 // groupNodes returns the parts of a file's groups that can be decoded. It ignores errors, because rulefmt has reported them.
-func groupNodes(data []byte) []groupNode {
+func groupNodes(root *yaml.Node) []groupNode {
 	var doc struct {
 		Groups []yaml.Node `yaml:"groups"`
 	}
-	_ = yaml.Unmarshal(data, &doc)
+	_ = root.Decode(&doc)
 
 	groups := make([]groupNode, len(doc.Groups))
 	for i := range groups {

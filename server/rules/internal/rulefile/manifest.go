@@ -77,7 +77,7 @@ func parseList(file string, data []byte, list *yaml.Node, p parser.Parser) []Par
 		}
 		seen[name] = true
 
-		parts = append(parts, parseGroups(file, file+"#"+name, text, p))
+		parts = append(parts, parseGroups(file, file+"#"+name, parseDocument(text), p))
 	}
 	return parts
 }

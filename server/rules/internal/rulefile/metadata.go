@@ -33,8 +33,8 @@ func CheckMetadata(metadata map[string]string, alerting bool) error {
 }
 
 // metadataErrors validates the metadata of all rules in a file.
-func metadataErrors(data []byte) (errs []error) {
-	for _, g := range groupNodes(data) {
+func metadataErrors(root *yaml.Node) (errs []error) {
+	for _, g := range groupNodes(root) {
 		for _, node := range g.Rules {
 			var r struct {
 				Alert    string

@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/server/textfile"
 )
@@ -69,22 +68,21 @@ func glob(pattern string) ([]string, error) {
 
 // Parse parses a rule file, a PrometheusRule manifest, or a List of such manifests.
 func Parse(file string, data []byte, p parser.Parser) []Part {
-	if err := textfile.OneDocument(data); err != nil {
-		return []Part{invalidPart("%s: %w", file, err)}
+	doc := parseDocument(data)
+	if doc.hasMore {
+		if err := textfile.OneDocument(data); err != nil {
+			return []Part{invalidPart("%s: %w", file, err)}
+		}
 	}
 
-	var doc yaml.Node
-	if yaml.Unmarshal(data, &doc) == nil && len(doc.Content) > 0 { // Otherwise, parseGroups reports the error.
-		root := doc.Content[0]
-		kind, _ := field(root, "kind", 0)
-		if kind.Value == "List" || kind.Value == manifestKind+"List" {
-			return parseList(file, data, root, p)
-		}
-		if text, ok := unwrap(data, root, math.MaxInt); ok {
-			data = text
-		}
+	kind, _ := field(&doc.root, "kind", 0)
+	if kind.Value == "List" || kind.Value == manifestKind+"List" {
+		return parseList(file, data, &doc.root, p)
 	}
-	return []Part{parseGroups(file, file, data, p)}
+	if text, ok := unwrap(data, &doc.root, math.MaxInt); ok {
+		doc = parseDocument(text)
+	}
+	return []Part{parseGroups(file, file, doc, p)}
 }
 
 // ParseUntrusted parses a rule file whose author is not the operator, if it is within the limits. It does not accept manifests.
@@ -92,22 +90,22 @@ func ParseUntrusted(file string, data []byte, p parser.Parser) Part {
 	if err := checkCost(data); err != nil {
 		return invalidPart("%s: %w", file, err)
 	}
-	return parseGroups(file, file, data, p)
+	return parseGroups(file, file, parseDocument(data), p)
 }
 
 // parseGroups parses a plain rule file into the Part with a name.
-func parseGroups(file, name string, data []byte, p parser.Parser) Part {
-	parsed, errs := parseRuleFile(data, p)
+func parseGroups(file, name string, doc *document, p parser.Parser) Part {
+	parsed, errs := parseRuleFile(doc, p)
 	if len(errs) == 0 {
 		return Part{File: file, Name: name, Groups: parsed.Groups}
 	}
 
-	// rulefmt decodes a file twice, and reports the errors of both passes.
+	// A file is decoded twice, and both passes report errors.
 	errs = slices.CompactFunc(errs, func(a, b error) bool { return a.Error() == b.Error() })
 
-	groups := groupNodes(data)
+	groups := groupNodes(&doc.root)
 	for i, err := range errs {
-		errs[i] = withLocation(file, data, groups, err)
+		errs[i] = withLocation(file, doc.data, groups, err)
 	}
 	return Part{Err: errors.Join(errs...)}
 }
