@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/schema"
-	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/functions"
@@ -51,6 +50,9 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 	}
 	if fn := valueFunctions[name]; fn != nil && len(args) > 0 {
 		return valuesOf(ev.nameless(args[0]), fn), nil
+	}
+	if function.Has(functions.Sorts) {
+		return ev.sorted(e, args[0], g), nil
 	}
 	switch name {
 	case "time":
@@ -182,12 +184,6 @@ func (ev *evaluation) prometheusFunction(e *parser.Call, args []node, g grid) (n
 	if promql.FunctionCalls[e.Func.Name] == nil {
 		return nil, unsupported(e.Func.Name)
 	}
-	if functions.Is(e, functions.Sorts) && g.end != g.start {
-		ev.notes.Add(annotations.NewSortInRangeQueryWarning(e.PositionRange()))
-		if ev.sortsMatrix && isRoot(e, ev.q.Stmt.Expr) {
-			return withoutSorting(e, args[0]), nil
-		}
-	}
 
 	return ev.list(traits{alike: true}, func(ctx context.Context) ([]series, error) {
 		in := make([][]series, len(args))
@@ -202,27 +198,6 @@ func (ev *evaluation) prometheusFunction(e *parser.Call, args []node, g grid) (n
 		}
 		return ev.callSteps(ctx, e, in, g)
 	}), nil
-}
-
-// isRoot reports whether a call is the whole expression, apart from parentheses.
-func isRoot(e *parser.Call, root parser.Expr) bool {
-	if paren, ok := root.(*parser.ParenExpr); ok {
-		return isRoot(e, paren.Expr)
-	}
-	return root == parser.Expr(e)
-}
-
-// withoutSorting returns the series of a call to a sort function, in the order of its argument.
-func withoutSorting(e *parser.Call, arg node) node {
-	if !functions.Is(e, functions.ReturnsHistograms) {
-		return withoutHistograms(arg)
-	}
-	return &mapped{from: arg, fn: func(s *series) error {
-		if s.hists != nil {
-			return histogramFallback(e, fallbackResult)
-		}
-		return nil
-	}}
 }
 
 func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]series, g grid) ([]series, error) {

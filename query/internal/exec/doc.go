@@ -73,7 +73,8 @@
 //     needs all series of a group and buffers them (held.go, quantile.go).
 //   - binary.go, match.go and setop.go implement binary operators and vector matching.
 //   - call.go and values.go implement instant vector functions. Those without a columnar implementation,
-//     such as sort, hold their input and call Prometheus' function once per step.
+//     such as histogram_quantiles, hold their input and call Prometheus' function once per step.
+//   - sort.go and natural.go implement the sort functions.
 //   - info.go implements info(). It selects the info series once it has read its input.
 //   - typed.go handles series that differ only in __type__ or __unit__.
 //   - histogram_select.go, histogram_range.go and histogram_ops.go extend selectors, range functions
