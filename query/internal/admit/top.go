@@ -145,7 +145,10 @@ func (all costs) evictCheapest() {
 
 func (all costs) sorted(by TopOrder) []*TopQuery {
 	return slices.SortedFunc(maps.Values(all), func(x, y *TopQuery) int {
-		return cmp.Or(cmp.Compare(by.of(y), by.of(x)), cmp.Compare(x.Expr, y.Expr), cmp.Compare(x.Source, y.Source))
+		if order := cmp.Compare(by.of(y), by.of(x)); order != 0 {
+			return order
+		}
+		return cmp.Or(strings.Compare(x.Expr, y.Expr), cmp.Compare(x.Source, y.Source))
 	})
 }
 

@@ -29,7 +29,7 @@ type counterKernel struct {
 	values  []float64 // of each window, for one kind of window
 	resets  []int32   // the indexes of the samples that follow a reset
 	carried []float64 // the sum of the samples before those resets, up to each index
-	reaches reaches
+	reaches *reaches  // nil until it is needed, which is rare
 }
 
 // withStarts extends the kernel of a range function to start timestamps, if the function can use them.
@@ -306,7 +306,10 @@ func (k *counterKernel) increases(w *windows, out []float64) {
 		case last == lo:
 			out[i] = absent
 		default:
-			out[i] = diff * w.factor(i, &k.reaches, true, diff, k.seconds)
+			if k.reaches == nil {
+				k.reaches = new(reaches)
+			}
+			out[i] = diff * w.factor(i, k.reaches, true, diff, k.seconds)
 		}
 	}
 }

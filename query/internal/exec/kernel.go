@@ -99,8 +99,8 @@ func (w *windows) dropStale() {
 }
 
 // forSIMD returns the windows in the form that package simd accepts.
-func (w *windows) forSIMD() *simd.Windows {
-	return &simd.Windows{T: w.t, V: w.v, Lo: w.lo, Hi: w.hi, Before: w.before, First: w.when.first, Step: w.when.step, Width: w.width}
+func (w *windows) forSIMD() simd.Windows {
+	return simd.Windows{T: w.t, V: w.v, Lo: w.lo, Hi: w.hi, Before: w.before, First: w.when.first, Step: w.when.step, Width: w.width}
 }
 
 // locate finds the samples of each window. Both bounds only advance.

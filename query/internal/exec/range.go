@@ -73,7 +73,7 @@ func extrapolated(counter bool, seconds float64) func() kernel {
 			}
 
 			// The first windows may be computed already, but only those without a reset are correct.
-			computed := simd.Extrapolate(out, w.forSIMD(), counter, seconds)
+			computed := simd.Extrapolate(out, new(w.forSIMD()), counter, seconds)
 			first := computed
 			if len(resets) > 0 {
 				first = 0
@@ -196,7 +196,7 @@ func (r *reach) measure(sampled int64) {
 // lastTwo is irate and idelta.
 func lastTwo(rate bool) kernel {
 	return func(w *windows, out []float64) {
-		for i := simd.LastTwo(out, w.forSIMD(), rate); i < len(out); i++ {
+		for i := simd.LastTwo(out, new(w.forSIMD()), rate); i < len(out); i++ {
 			last := w.hi[i] - 1
 			if last <= w.lo[i] {
 				out[i] = absent
