@@ -32,7 +32,7 @@ func (e *Engine) Scattered(ctx context.Context, o promql.QueryOpts, expr string,
 
 // SharedTree returns the syntax tree that the instant queries with a text use.
 func (e *Engine) SharedTree(expr string) (parser.Expr, error) {
-	stmt, err := e.statements.Parse(e.newRequest(expr, time.Unix(0, 0), time.Unix(0, 0), 0, 0))
+	stmt, err := e.statements.Parse(context.Background(), e.newRequest(expr, time.Unix(0, 0), time.Unix(0, 0), 0, 0))
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/query/internal/exec"
 	"github.com/strandline-db/strandline/query/internal/execute"
+	"github.com/strandline-db/strandline/query/internal/interrupt"
 	"github.com/strandline-db/strandline/query/internal/plan"
 	"github.com/strandline-db/strandline/query/internal/promstorage"
 	"github.com/strandline-db/strandline/query/internal/syntax"
@@ -67,7 +68,7 @@ func (e *Engine) run(ctx context.Context, req syntax.Request, o *QueryOptions) (
 	if !o.NoCache {
 		args.cache = e.cache
 	}
-	p := plan.New(stmt, e.planSettings(stmt, o, within, args.cache), e.statements)
+	p := plan.New(ctx, stmt, e.planSettings(stmt, o, within, args.cache), e.statements)
 	// The warnings can require a read, which might fail for lack of time or memory after the evaluation.
 	warnings := e.annotator.Warnings(ctx, &stmt.EvalStmt)
 
@@ -108,7 +109,10 @@ func (e *Engine) parse(ctx context.Context, req syntax.Request, parsedBytes int6
 	if _, err := budget.Of(ctx).ReserveParse(parsedBytes); err != nil {
 		return nil, failure(ctx, err)
 	}
-	stmt, err := e.statements.Parse(req)
+	stmt, err := e.statements.Parse(ctx, req)
+	if err != nil && ctx.Err() != nil {
+		return nil, failure(ctx, interrupt.Err(ctx, interrupt.Preparation))
+	}
 	if err != nil {
 		return nil, parseFailure(err)
 	}

@@ -29,7 +29,7 @@ func (u upstreamEngine) NewInstantQuery(ctx context.Context, q storage.Queryable
 }
 
 // NewRangeQuery implements promql.QueryEngine.
-func (u upstreamEngine) NewRangeQuery(_ context.Context, q storage.Queryable, o promql.QueryOpts, expr string, start, end time.Time, step time.Duration) (promql.Query, error) {
+func (u upstreamEngine) NewRangeQuery(ctx context.Context, q storage.Queryable, o promql.QueryOpts, expr string, start, end time.Time, step time.Duration) (promql.Query, error) {
 	e := u.engine
 	var opts QueryOptions
 	if o != nil {
@@ -38,7 +38,7 @@ func (u upstreamEngine) NewRangeQuery(_ context.Context, q storage.Queryable, o 
 			opts.IgnoreStartTimestamps = !*use
 		}
 	}
-	stmt, err := e.statements.Parse(e.newRequest(expr, start, end, step, opts.Lookback))
+	stmt, err := e.statements.Parse(ctx, e.newRequest(expr, start, end, step, opts.Lookback))
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (q *upstreamQuery) Exec(ctx context.Context) *promql.Result {
 	q.cancel.Store(&cancel)
 	q.settings.Scope = scope.Of(ctx).String()
 	q.args.allowance = allowanceOf(ctx)
-	q.result = q.engine.execute(ctx, plan.New(q.stmt, q.settings, q.engine.statements), &q.args)
+	q.result = q.engine.execute(ctx, plan.New(ctx, q.stmt, q.settings, q.engine.statements), &q.args)
 	return &q.result.Result
 }
 

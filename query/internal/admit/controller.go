@@ -9,8 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/prometheus/promql"
-
+	"github.com/strandline-db/strandline/query/internal/interrupt"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -78,7 +77,7 @@ func (c *Controller) enter(ctx context.Context, q Query, req budget.Request) (co
 	admitted, slot, err := c.opts.Budget.Admit(ctx, budget.Request{})
 	if err != nil {
 		c.remove(t)
-		err = queueError(ctx, err)
+		err = cmp.Or(interrupt.Err(ctx, interrupt.Queue), err)
 		cancel(err)
 		return ctx, nil, err
 	}
@@ -95,17 +94,6 @@ func (c *Controller) enter(ctx context.Context, q Query, req budget.Request) (co
 		t.untrack = c.opts.Tracker.Track(t.query)
 	}
 	return ctx, t, nil
-}
-
-// queueError returns the error of Prometheus if ctx has ended the wait, and otherwise err.
-func queueError(ctx context.Context, err error) error {
-	switch ctx.Err() {
-	case nil:
-		return err
-	case context.DeadlineExceeded:
-		return promql.ErrQueryTimeout("query queue")
-	}
-	return promql.ErrQueryCanceled("query queue")
 }
 
 // Done returns the slot, cancels the context of the query and records its cost.

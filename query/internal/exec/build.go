@@ -56,7 +56,10 @@ func (ev *evaluation) nodeOrFallback(expr parser.Expr, g grid, use usage) (node,
 	if why, is := errors.AsType[reason](err); is {
 		return nil, &fallbackError{expr: expr, reason: string(why)}
 	}
-	return n, err
+	if err != nil {
+		return nil, err
+	}
+	return n, done(ev.building)
 }
 
 func (ev *evaluation) nodeOf(expr parser.Expr, g grid, use usage) (node, error) {

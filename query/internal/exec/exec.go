@@ -19,6 +19,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/fallback"
 	"github.com/strandline-db/strandline/query/internal/footprint"
+	"github.com/strandline-db/strandline/query/internal/interrupt"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -103,6 +104,9 @@ type evaluation struct {
 	keepsLabels  bool // joins do not drop labels early; see missingLabels
 	sortsMatrix  bool // the order of the root's series does not affect the result of a range query
 	readers      []*selector
+	selectionOf  map[*parser.VectorSelector]*selection // see selectionFor
+	indexed      int                                   // the number of selectors in selectionOf
+	sharers      map[sharingKey][]*selector            // see contained
 	aggregations []*sharedAggregation
 	shared       int         // points in all copies
 	ids          map[any]int // by expression and by its description; see identify
@@ -119,9 +123,10 @@ type evaluation struct {
 	order      uint64 // see Result
 	tied       bool   // see Result
 
-	// tally and inside are those of what is being built.
-	tally  *tally
-	inside inside
+	// These apply while the nodes are built.
+	building context.Context
+	tally    *tally
+	inside   inside
 
 	held, peak int64
 	gaps       int64 // the part of held that is counted for steps without a value
@@ -224,6 +229,9 @@ type drainFunc func(ctx context.Context, ev *evaluation, root node, g grid) erro
 // they are found only while reading, so each restart repeats work.
 const maxHistogramRestarts = 4
 
+// maxRestarts limits the restarts for all fallbacks. The cost would otherwise be quadratic in the length of the expression.
+const maxRestarts = 16
+
 // run evaluates the query, and restarts whenever another subexpression has to fall back to the
 // Prometheus engine. sortsMatrix means that drain sorts the result of a range query by its labels.
 func run(ctx context.Context, q *Query, sortsMatrix bool, drain drainFunc) (*Result, error) {
@@ -232,7 +240,7 @@ func run(ctx context.Context, q *Query, sortsMatrix bool, drain drainFunc) (*Res
 	defer q.Prepared.prune()
 	exhaustive, typed, keepsLabels := q.StepStats, false, false
 	for restarts := 0; ; forget() {
-		ev := &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive, typed: typed, keepsLabels: keepsLabels, sortsMatrix: sortsMatrix, ids: map[any]int{}}
+		ev := &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive, typed: typed, keepsLabels: keepsLabels, sortsMatrix: sortsMatrix}
 		r, err := attempt(ctx, ev, drain)
 		if errors.Is(err, omittedSeries) && !exhaustive {
 			exhaustive = true
@@ -253,7 +261,7 @@ func run(ctx context.Context, q *Query, sortsMatrix bool, drain drainFunc) (*Res
 		if found.histograms {
 			restarts++
 		}
-		if restarts > maxHistogramRestarts {
+		if restarts > maxHistogramRestarts || len(fallbacks) > len(q.Fallbacks)+maxRestarts {
 			return r, err
 		}
 	}
@@ -282,10 +290,12 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 	ev.cores = runtime.GOMAXPROCS(0)
 	ev.workers = cmp.Or(q.Workers, ev.cores)
 	ev.tally = newTally(q, g)
+	ev.building = ctx
 	root, err := ev.buildFor(expr, g, usage{hints: true})
 	if err != nil {
 		return nil, err
 	}
+	ev.findTwins()
 	sels, err := ev.selectAll(ctx)
 	if err != nil {
 		return nil, err
@@ -437,14 +447,5 @@ func (ev *evaluation) allows(n int64) error {
 	return promql.ErrTooManySamples("query execution")
 }
 
-// done returns the error of a context that has ended, as Prometheus' engine words it.
-func done(ctx context.Context) error {
-	switch err := ctx.Err(); {
-	case err == nil:
-		return nil
-	case errors.Is(err, context.DeadlineExceeded):
-		return promql.ErrQueryTimeout("expression evaluation")
-	default:
-		return promql.ErrQueryCanceled("expression evaluation")
-	}
-}
+// done returns the error of a context that has ended, or nil.
+func done(ctx context.Context) error { return interrupt.Err(ctx, interrupt.Evaluation) }

@@ -42,7 +42,10 @@ func newSignature(m *parser.VectorMatching) grouping {
 }
 
 // selects reports whether the label is among the selected ones.
-func (by grouping) selects(name string) bool { return slices.Contains(by.names, name) != by.without }
+func (by grouping) selects(name string) bool {
+	_, isListed := slices.BinarySearch(by.names, name)
+	return isListed != by.without
+}
 
 // selectsNone reports whether all series are in one group.
 func (by grouping) selectsNone() bool { return !by.without && len(by.names) == 0 }

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -82,9 +83,10 @@ func (ev *evaluation) originOf(expr parser.Expr, o origin) origin {
 		if !is {
 			continue
 		}
-		if i := slices.IndexFunc(ev.selectors, func(s *selection) bool { return s.of == vs }); i >= 0 {
+		if sel := ev.selectionFor(vs); sel != nil {
 			single := oneMetric(vs.LabelMatchers) != ""
-			o.sel, o.skippable = ev.selectors[i], o.skippable && (single || !o.computed) && !o.signature.selectsNone()
+			o.sel = sel
+			o.skippable = o.skippable && (single || !o.computed) && !o.signature.selectsNone()
 			if ev.typed {
 				o.collides = o.collides || o.dropsName
 				return o
@@ -96,6 +98,18 @@ func (ev *evaluation) originOf(expr parser.Expr, o origin) origin {
 		}
 	}
 	return origin{}
+}
+
+// selectionFor returns the first selection of a selector, or nil if its node has not been built.
+func (ev *evaluation) selectionFor(vs *parser.VectorSelector) *selection {
+	if ev.selectionOf == nil {
+		ev.selectionOf = map[*parser.VectorSelector]*selection{}
+	}
+	for _, s := range ev.selectors[ev.indexed:] {
+		ev.selectionOf[s.of] = cmp.Or(ev.selectionOf[s.of], s)
+	}
+	ev.indexed = len(ev.selectors)
+	return ev.selectionOf[vs]
 }
 
 // descend returns the operand from which the series of expr derive, or nil, and updates o for it.
@@ -184,12 +198,18 @@ func withoutWrappers(expr parser.Expr) parser.Expr {
 // acceptsMatchers reports whether series can be excluded without looking at their labels.
 func (o *origin) acceptsMatchers() bool { return o.skippable && !o.ambiguous && !o.collides }
 
+// maxCopiedMatchers limits the matchers of an operand that addMatchers considers, because it compares each with all
+// matchers of the other operand.
+const maxCopiedMatchers = 64
+
 // addMatchers copies the selective matchers of the other operand that apply to the signature.
 func (o *origin) addMatchers(other *origin) {
 	if !o.acceptsMatchers() {
 		return
 	}
-	for _, m := range other.sel.req.Matchers {
+
+	matchers := other.sel.req.Matchers
+	for _, m := range matchers[:min(len(matchers), maxCopiedMatchers)] {
 		selective := (m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp && m.Value != ".+") && !m.Matches("")
 		if selective && other.signature.selects(m.Name) && o.signature.selects(m.Name) {
 			o.addMatcher(m)
@@ -200,7 +220,7 @@ func (o *origin) addMatchers(other *origin) {
 func (o *origin) addMatcher(m *labels.Matcher) {
 	req := o.sel.req
 	if slices.ContainsFunc(req.Matchers, func(x *labels.Matcher) bool {
-		return sameMatcher(x, m) || x.Name == m.Name && x.Type == labels.MatchEqual
+		return identityOf(x) == identityOf(m) || x.Name == m.Name && x.Type == labels.MatchEqual
 	}) {
 		return
 	}
@@ -217,9 +237,13 @@ func (o *origin) markNarrowed() {
 	o.sel.assumesUntyped = o.sel.assumesUntyped || o.assumesUntyped
 }
 
-func sameMatcher(a, b *labels.Matcher) bool {
-	return a.Type == b.Type && a.Name == b.Name && a.Value == b.Value
+// matcherID is equal for identical matchers.
+type matcherID struct {
+	op          labels.MatchType
+	name, value string
 }
+
+func identityOf(m *labels.Matcher) matcherID { return matcherID{m.Type, m.Name, m.Value} }
 
 // narrowHeld performs step 2.
 func (n *narrowing) narrowHeld(ctx context.Context) error {

@@ -210,10 +210,11 @@ func (m *mapped) next(ctx context.Context) ([]series, error) {
 
 // nameless drops the metric name from the series of a node.
 func (ev *evaluation) nameless(n node) node {
-	alike := n.traits().alike
+	is := n.traits()
+	alike := is.alike
 	types := ev.newProjection(grouping{names: reserved[1:]})
 	untyped := model.Fingerprint(nil)
-	dropping := &mapped{from: n, fn: func(s *series) error {
+	dropping := &mapped{from: n, is: &is, fn: func(s *series) error {
 		if !alike && !ev.typed && types.of(s) != untyped {
 			return typedSeries
 		}

@@ -45,19 +45,45 @@ func (s *selection) closeEarlier() {
 	}
 }
 
+// requestSet is a list of distinct requests. The zero value is empty.
+type requestSet struct {
+	list      []*model.SelectRequest
+	positions table // by a hash of the request
+}
+
+// add appends a request unless the list has an equal one, and returns its position.
+func (s *requestSet) add(req *model.SelectRequest) int {
+	hash := combineFingerprints(uint64(req.MinT), uint64(req.MaxT))
+	for _, m := range req.Matchers {
+		hash = combineFingerprints(hash, model.Fingerprint(model.KeyBytes(m.Name))+uint64(m.Type))
+		hash = combineFingerprints(hash, model.Fingerprint(model.KeyBytes(m.Value)))
+	}
+
+	for {
+		position, isNew := s.positions.number(hash)
+		if isNew {
+			s.list = append(s.list, req)
+		}
+		if isNew || s.list[position].Equal(req) {
+			return position
+		}
+		hash += 2 // The table ignores the lowest bit.
+	}
+}
+
 // selectAll looks up the series of all selectors in one snapshot, each distinct request once.
 func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Stream, error) {
 	if len(ev.selectors) == 0 {
 		return nil, nil
 	}
-	var reqs []*model.SelectRequest
+
+	var reqs requestSet
 	of := make([]int, len(ev.selectors))
 	for i, s := range ev.selectors {
-		if of[i] = slices.IndexFunc(reqs, s.req.Equal); of[i] < 0 {
-			of[i], reqs = len(reqs), append(reqs, s.req)
-		}
+		of[i] = reqs.add(s.req)
 	}
-	sels, err := ev.q.Reader.SelectStreams(ctx, reqs, model.StreamOptions{})
+
+	sels, err := ev.q.Reader.SelectStreams(ctx, reqs.list, model.StreamOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("expanding series: %w", err)
 	}

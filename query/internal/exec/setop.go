@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/prometheus/prometheus/promql/parser"
@@ -13,6 +14,10 @@ type presence struct {
 	ev        *evaluation
 	signature *projection
 	steps     *labelSteps
+}
+
+func (ev *evaluation) newPresence(signature grouping) *presence {
+	return &presence{ev: ev, signature: ev.newProjection(signature), steps: ev.newLabelSteps()}
 }
 
 func (p *presence) add(s *series) error {
@@ -46,10 +51,12 @@ func (p *presence) filter(present bool) func(*series) error {
 
 // setOperation is and, or and unless.
 func (ev *evaluation) setOperation(e *parser.BinaryExpr, left, right node) node {
-	p := &presence{ev: ev, signature: ev.newProjection(newSignature(e.VectorMatching)), steps: ev.newLabelSteps()}
+	signature := newSignature(e.VectorMatching)
 	if e.Op == parser.LOR {
-		return &concatenation{&mapped{from: left, fn: p.add}, &mapped{from: right, fn: p.filter(false), finish: p.steps.release}}
+		return ev.or(signature, left, right)
 	}
+
+	p := ev.newPresence(signature)
 	narrowing := ev.planNarrowing(e)
 	var notes annotations.Annotations
 	finish := func() {
@@ -69,14 +76,46 @@ func (ev *evaluation) setOperation(e *parser.BinaryExpr, left, right node) node 
 		}}
 }
 
-// concatenation returns the series of several nodes, one node after another.
-type concatenation []node
+// union is a chain of the operator or with one signature. It returns the series of one operand after another, so each
+// series is filtered once, however long the chain is.
+type union struct {
+	operands []*mapped
+	earlier  *presence // of the operands before the current one
+}
 
-func (*concatenation) traits() traits { return traits{alike: true, repeats: true} }
+// or returns the node of the operator or. It extends left if that is a chain with the same signature.
+func (ev *evaluation) or(signature grouping, left, right node) node {
+	u, isChain := left.(*union)
+	if isChain && u.earlier.signature.by.equal(signature) {
+		u.recordLast()
+	} else {
+		u = &union{earlier: ev.newPresence(signature)}
+		u.operands = []*mapped{{from: left, fn: u.earlier.add}}
+	}
 
-func (c *concatenation) next(ctx context.Context) ([]series, error) {
-	for ; len(*c) > 0; *c = (*c)[1:] {
-		if batch, err := (*c)[0].next(ctx); err != nil || len(batch) > 0 {
+	u.operands = append(u.operands, &mapped{from: right, fn: u.earlier.filter(false), finish: u.earlier.steps.release})
+	return u
+}
+
+// recordLast makes the last operand hide the series of further ones.
+func (u *union) recordLast() {
+	last := u.operands[len(u.operands)-1]
+	filter := last.fn
+
+	// The series of one operand must not hide each other, so they are recorded separately until it ends.
+	own := u.earlier.ev.newPresence(u.earlier.signature.by)
+	last.fn = func(s *series) error { return cmp.Or(own.add(s), filter(s)) }
+	last.finish = func() {
+		u.earlier.steps.addAll(own.steps)
+		own.steps.release()
+	}
+}
+
+func (*union) traits() traits { return traits{alike: true, repeats: true} }
+
+func (u *union) next(ctx context.Context) ([]series, error) {
+	for ; len(u.operands) > 0; u.operands = u.operands[1:] {
+		if batch, err := u.operands[0].next(ctx); err != nil || len(batch) > 0 {
 			return batch, err
 		}
 	}

@@ -47,27 +47,73 @@ func (c *copies) take(ev *evaluation) []series {
 	return list
 }
 
+// sharingKey identifies the selectors that compute the same values, and have one matcher in common.
+type sharingKey struct {
+	function string
+	when     when
+	width    int64
+	matcher  matcherID
+}
+
+func (s *selector) sharingKey(m *labels.Matcher) sharingKey {
+	return sharingKey{s.function, s.when, s.width, identityOf(m)}
+}
+
+// indexSharers sets ev.sharers. Narrowing must have added its matchers.
+func (ev *evaluation) indexSharers() {
+	ev.sharers = map[sharingKey][]*selector{}
+	for _, s := range ev.readers {
+		if !s.shareable || s.sel.claimed {
+			continue
+		}
+		for _, m := range s.sel.req.Matchers {
+			key := s.sharingKey(m)
+			ev.sharers[key] = append(ev.sharers[key], s)
+		}
+	}
+}
+
 // contained returns the selectors that have not started, and that compute the same values as s for
 // some or all of its series.
 func (s *selector) contained() (found []*selector) {
-	if s.ev.exhaustive || !s.shareable {
+	ev, matchers := s.ev, s.sel.req.Matchers
+	if ev.exhaustive || !s.shareable || len(ev.readers) == 1 || len(matchers) == 0 {
 		return nil
 	}
-	for _, x := range s.ev.readers {
-		if !x.sel.claimed && x.shareable && x.function == s.function && x.when == s.when && x.width == s.width &&
-			len(missing(s.sel.req.Matchers, x.sel.req.Matchers)) == 0 {
-			x.sel.claimed, x.extra = true, missing(x.sel.req.Matchers, s.sel.req.Matchers)
+	if ev.sharers == nil {
+		ev.indexSharers()
+	}
+
+	// Such a selector has all matchers of s, so it suffices to check those that have the rarest one.
+	rarest := s.sharingKey(slices.MinFunc(matchers, func(a, b *labels.Matcher) int {
+		return len(ev.sharers[s.sharingKey(a)]) - len(ev.sharers[s.sharingKey(b)])
+	}))
+	for _, x := range ev.sharers[rarest] {
+		if !x.sel.claimed && len(missing(matchers, x.sel.req.Matchers)) == 0 {
+			x.sel.claimed = true
+			x.extra = missing(x.sel.req.Matchers, matchers)
 			found = append(found, x)
 		}
+	}
+	if len(found) > 0 {
+		ev.sharers[rarest] = slices.DeleteFunc(ev.sharers[rarest], func(x *selector) bool { return x.sel.claimed })
 	}
 	return found
 }
 
 // missing returns the matchers that are not in the other list.
-func missing(ms, other []*labels.Matcher) []*labels.Matcher {
-	return slices.DeleteFunc(slices.Clone(ms), func(m *labels.Matcher) bool {
-		return slices.ContainsFunc(other, func(x *labels.Matcher) bool { return sameMatcher(x, m) })
-	})
+func missing(ms, other []*labels.Matcher) (absent []*labels.Matcher) {
+	present := map[matcherID]bool{}
+	for _, m := range other {
+		present[identityOf(m)] = true
+	}
+
+	for _, m := range ms {
+		if !present[identityOf(m)] {
+			absent = append(absent, m)
+		}
+	}
+	return absent
 }
 
 // receive takes over the series that x has selected from a batch of the selector that contains it.
@@ -110,10 +156,10 @@ type sharedAggregation struct {
 	selectors []*selection // below it
 	part      *Trace       // nil unless a trace is requested
 
-	id      int // of e, once it is needed
-	started bool
-	reused  bool // copies is the result
-	copies  copies
+	identical []*sharedAggregation // includes this one, unless it is empty; see findTwins
+	started   bool
+	reused    bool // copies is the result
+	copies    copies
 }
 
 // buildShared is buildAggregate with sharing.
@@ -128,17 +174,42 @@ func (ev *evaluation) buildShared(e *parser.AggregateExpr, g grid, use usage) (n
 	return a, nil
 }
 
-func (a *sharedAggregation) equals(x *sharedAggregation) bool {
-	sameMetric := func(s, t *selection) bool { return s.of.Name == t.of.Name }
-	if a.g != x.g || a.e.Op != x.e.Op || !slices.EqualFunc(a.selectors, x.selectors, sameMetric) { // cheaper than identify
-		return false
+// findTwins connects the aggregations that are identical.
+func (ev *evaluation) findTwins() {
+	if len(ev.aggregations) < 2 {
+		return
 	}
-	for _, y := range [...]*sharedAggregation{a, x} {
-		if y.id == 0 {
-			y.id = a.ev.identify(y.e)
+
+	// Most aggregations differ in ways that are cheaper to compare than their whole expressions.
+	type outline struct {
+		g         grid
+		op        parser.ItemType
+		selectors int
+		metric    string // of the first selector
+	}
+	similar := map[outline][]*sharedAggregation{}
+	for _, a := range ev.aggregations {
+		key := outline{g: a.g, op: a.e.Op, selectors: len(a.selectors)}
+		if len(a.selectors) > 0 {
+			key.metric = a.selectors[0].of.Name
+		}
+		similar[key] = append(similar[key], a)
+	}
+
+	ev.ids = map[any]int{}
+	for _, list := range similar {
+		if len(list) == 1 {
+			continue
+		}
+		byID := map[int][]*sharedAggregation{}
+		for _, a := range list {
+			id := ev.identify(a.e)
+			byID[id] = append(byID[id], a)
+		}
+		for _, a := range list {
+			a.identical = byID[ev.identify(a.e)]
 		}
 	}
-	return a.id == x.id
 }
 
 // identify returns a positive number that is the same only for identical expressions. Their String
@@ -178,9 +249,7 @@ func (a *sharedAggregation) next(ctx context.Context) ([]series, error) {
 		return a.node.next(ctx)
 	}
 	a.started = true
-	twins := slices.DeleteFunc(slices.Clone(a.ev.aggregations), func(x *sharedAggregation) bool {
-		return x.started || x.reused || !a.equals(x)
-	})
+	twins := slices.DeleteFunc(slices.Clone(a.identical), func(x *sharedAggregation) bool { return x.started || x.reused })
 	if len(twins) == 0 {
 		return a.node.next(ctx)
 	}

@@ -25,14 +25,7 @@ func (x *stepSet) add(from int, a, b []float64) (overlap int) {
 	if len(a) == 0 {
 		return overlap
 	}
-	lo, hi := from/64, (from+len(a)+63)/64
-	if len(x.words) == 0 {
-		x.first = lo
-	}
-	if end := x.first + len(x.words); lo < x.first || hi > end {
-		lo = min(lo, x.first)
-		x.first, x.words = lo, resized(x.words, x.first-lo, max(hi, end)-lo)
-	}
+	x.cover(from/64, (from+len(a)+63)/64)
 	for len(a) > 0 {
 		n := min(len(a), 64-from%64)
 		mask := ^uint64(0) >> (64 - n)
@@ -50,6 +43,26 @@ func (x *stepSet) add(from int, a, b []float64) (overlap int) {
 		from, a, b = from+n, a[n:], b[n:]
 	}
 	return overlap
+}
+
+// cover extends the set to include the words with the indexes in [lo, hi).
+func (x *stepSet) cover(lo, hi int) {
+	if len(x.words) == 0 {
+		x.first = lo
+	}
+	if end := x.first + len(x.words); lo < x.first || hi > end {
+		lo = min(lo, x.first)
+		x.words = resized(x.words, x.first-lo, max(hi, end)-lo)
+		x.first = lo
+	}
+}
+
+// addAll adds the steps of another set.
+func (x *stepSet) addAll(other *stepSet) {
+	x.cover(other.first, other.first+len(other.words))
+	for i, word := range other.words {
+		x.words[other.first-x.first+i] |= word
+	}
 }
 
 // addSeries adds the steps at which s has a value.
@@ -79,6 +92,20 @@ func (m *labelSteps) add(fingerprint uint64, from int, a, b []float64) (overlap 
 		m.sets = m.pool.append(m.sets, stepSet{first: from / 64, words: m.words.make(1)})
 	}
 	return m.sets[k].add(from, a, b)
+}
+
+// addAll adds the steps of all label sets of other, which must not be used afterwards, except to release it.
+func (m *labelSteps) addAll(other *labelSteps) {
+	for _, slot := range other.numbers.slots {
+		if slot.key == 0 {
+			continue
+		}
+		if k, isNew := m.numbers.number(slot.key); isNew {
+			m.sets = m.pool.append(m.sets, other.sets[slot.value])
+		} else {
+			m.sets[k].addAll(&other.sets[slot.value])
+		}
+	}
 }
 
 // get returns the steps of a label set, or nil if it has not been added.

@@ -34,7 +34,7 @@ func (ev *evaluation) buildSubquery(e *parser.SubqueryExpr, g grid, newKernel fu
 		inner.n = int((end-start)/step) + 1
 	}
 	if inner.n == 0 {
-		return &concatenation{}, nil
+		return ev.list(traits{alike: true, repeats: true}, func(context.Context) ([]series, error) { return nil, nil }), nil
 	}
 	if err := ev.charge(2 * valueBytes * inner.n); err != nil { // for the statistics
 		return nil, err

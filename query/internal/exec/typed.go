@@ -2,7 +2,6 @@ package exec
 
 import (
 	"context"
-	"slices"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -18,7 +17,8 @@ import (
 const typedSeries reason = "series with __type__ or __unit__ labels"
 
 // typeProbes returns requests for the typed series that the matchers of narrowing could have hidden.
-func (ev *evaluation) typeProbes() (reqs []*model.SelectRequest) {
+func (ev *evaluation) typeProbes() []*model.SelectRequest {
+	var reqs requestSet
 	for _, s := range ev.selectors {
 		if !s.assumesUntyped || len(s.addedMatchers()) == 0 || s.stream.Untyped {
 			continue
@@ -26,13 +26,10 @@ func (ev *evaluation) typeProbes() (reqs []*model.SelectRequest) {
 		metric := labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, oneMetric(s.of.LabelMatchers))
 		for _, name := range []string{commonmodel.MetricTypeLabel, commonmodel.MetricUnitLabel} {
 			matchers := []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotEqual, name, ""), metric}
-			probe := &model.SelectRequest{MinT: s.req.MinT, MaxT: s.req.MaxT, Matchers: matchers, Limit: 1}
-			if !slices.ContainsFunc(reqs, probe.Equal) {
-				reqs = append(reqs, probe)
-			}
+			reqs.add(&model.SelectRequest{MinT: s.req.MinT, MaxT: s.req.MaxT, Matchers: matchers, Limit: 1})
 		}
 	}
-	return reqs
+	return reqs.list
 }
 
 // checkHiddenTypes returns typedSeries if any of the probes selects a series.

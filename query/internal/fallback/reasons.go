@@ -1,6 +1,7 @@
 package fallback
 
 import (
+	"context"
 	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
@@ -10,12 +11,12 @@ import (
 )
 
 // Find returns the subexpressions of a statement that the columnar engine does not support. If the whole query must fall
-// back, it returns the reason for that instead.
-func Find(stmt *parser.EvalStmt) (parts Set, whole string) {
+// back, it returns the reason for that instead. The set is incomplete if ctx ends.
+func Find(ctx context.Context, stmt *parser.EvalStmt) (parts Set, whole string) {
 	if reason := OfQuery(stmt.Expr); reason != "" {
 		return nil, reason
 	}
-	f := finder{stmt: stmt}
+	f := finder{ctx: ctx, stmt: stmt}
 	f.visit(stmt.Expr, false)
 	if f.whole != "" {
 		return nil, f.whole
@@ -25,13 +26,17 @@ func Find(stmt *parser.EvalStmt) (parts Set, whole string) {
 
 // finder is the state of Find.
 type finder struct {
+	ctx   context.Context
 	stmt  *parser.EvalStmt
 	parts Set
 	whole string
 }
 
-// visit returns false if the whole query must fall back.
+// visit returns false if the whole query must fall back, or the context has ended.
 func (f *finder) visit(expr parser.Expr, inSubquery bool) bool {
+	if f.ctx.Err() != nil {
+		return false
+	}
 	if reason := OfNode(expr, inSubquery); reason != "" {
 		if !f.parts.Add(f.stmt, expr, reason, false) {
 			f.whole = reason

@@ -27,7 +27,7 @@ const (
 func (ev *evaluation) runBatches(ctx context.Context, stmt *syntax.Statement) (*partial.Answer, error) {
 	req := ev.Request
 	fold, memory := partial.NewFold(req, ev.MaxSamples), budget.Meter{Read: budget.Of(ctx)}
-	q := ev.newQuery(stmt, plan.Settings{ExternalStorage: true})
+	q := ev.newQuery(ctx, stmt, plan.Settings{ExternalStorage: true})
 	size := cmp.Or(ev.BatchPoints, defaultBatchPoints) / pointsPerSeries(stmt)
 	batches := q.Source.Batches(ctx, max(1, min(maxBatchSeries, size)), func(list []model.Series) error { return ev.checkSelection(list, fold) })
 	defer batches.Close()

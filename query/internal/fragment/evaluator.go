@@ -146,7 +146,7 @@ func (ev *evaluation) run(ctx context.Context) (*partial.Answer, error) {
 	if !req.Numbered {
 		return nil, fmt.Errorf("%w: the request has an unsupported version", errUnfit)
 	}
-	stmt, err := ev.parse()
+	stmt, err := ev.parse(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -161,9 +161,9 @@ func (ev *evaluation) run(ctx context.Context) (*partial.Answer, error) {
 	return answer, err
 }
 
-func (ev *evaluation) parse() (*syntax.Statement, error) {
+func (ev *evaluation) parse(ctx context.Context) (*syntax.Statement, error) {
 	req := ev.Request
-	stmt, err := ev.Parser.Parse(syntax.Request{Text: req.Text, Start: req.Start, End: req.End, Step: req.Step, Lookback: req.Lookback, SubqueryStep: ev.SubqueryStep})
+	stmt, err := ev.Parser.Parse(ctx, syntax.Request{Text: req.Text, Start: req.Start, End: req.End, Step: req.Step, Lookback: req.Lookback, SubqueryStep: ev.SubqueryStep})
 	if err != nil || !req.SkipBuckets {
 		return stmt, err
 	}
@@ -180,9 +180,9 @@ func (ev *evaluation) parse() (*syntax.Statement, error) {
 }
 
 // newQuery returns the arguments for one engine, with a new recorder.
-func (ev *evaluation) newQuery(stmt *syntax.Statement, settings plan.Settings) *execute.Query {
+func (ev *evaluation) newQuery(ctx context.Context, stmt *syntax.Statement, settings plan.Settings) *execute.Query {
 	settings.IgnoreStarts = ev.Request.Starts == partial.IgnoreStarts
-	p := plan.New(stmt, settings, ev.Parser)
+	p := plan.New(ctx, stmt, settings, ev.Parser)
 	q := &execute.Query{Plan: p, Local: p.Local, Source: ev.source}
 	q.Source.Recorder = &downsampled.Recorder{}
 	return q
@@ -195,7 +195,7 @@ func (ev *evaluation) runColumnar(ctx context.Context, stmt *syntax.Statement) (
 	if err != nil {
 		return nil, err
 	}
-	q := ev.newQuery(stmt, plan.Settings{})
+	q := ev.newQuery(ctx, stmt, plan.Settings{})
 	q.Local = plan.Local{Expr: expr}
 	q.Prepared = ev.prepared
 	columnar := ev.Executor.Columnar(q)

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -48,8 +49,8 @@ func (p *Plan) Request(f *Fragment) partial.Request {
 
 // Instead returns the fragments in the small sides of the joins of a fragment that has failed. planned is the number of
 // fragments that the query has had so far.
-func (p *Plan) Instead(failed *Fragment, planned int, statements *syntax.Parser) []*Fragment {
-	f := &fragmentFinder{plan: p, parser: statements, earlier: planned}
+func (p *Plan) Instead(ctx context.Context, failed *Fragment, planned int, statements *syntax.Parser) []*Fragment {
+	f := &fragmentFinder{ctx: ctx, plan: p, parser: statements, earlier: planned}
 	for _, j := range failed.Joins {
 		f.walk(j.Operand, false)
 	}
@@ -58,6 +59,7 @@ func (p *Plan) Instead(failed *Fragment, planned int, statements *syntax.Parser)
 
 // fragmentFinder finds the subexpressions of a statement that can be pushed down.
 type fragmentFinder struct {
+	ctx      context.Context
 	plan     *Plan
 	parser   *syntax.Parser
 	earlier  int // fragments from other finders
@@ -76,12 +78,12 @@ type fragmentFinder struct {
 //
 // If that selector is joined with aggregations, narrowing can skip its series, which saves more than push-down does.
 // The exception is a repeated instant query, whose cost is mostly that of the labels.
-func findFragments(p *Plan, statements *syntax.Parser) ([]*Fragment, []Declined) {
+func findFragments(ctx context.Context, p *Plan, statements *syntax.Parser) ([]*Fragment, []Declined) {
 	stmt := p.Stmt
 	if stmt.Interval > 0 && stmt.Interval < time.Millisecond || !partial.Plain(stmt.Start) || !partial.Plain(stmt.End) {
 		return nil, nil
 	}
-	f := &fragmentFinder{plan: p, parser: statements}
+	f := &fragmentFinder{ctx: ctx, plan: p, parser: statements}
 	f.walk(stmt.Expr, false)
 
 	selectors := len(parser.ExtractSelectors(stmt.Expr))
@@ -101,6 +103,10 @@ func findFragments(p *Plan, statements *syntax.Parser) ([]*Fragment, []Declined)
 // walk finds the outermost subexpressions that can be pushed down. once is set if the expression is evaluated only at
 // the first step. It skips subqueries, which have other steps, and info(), which inspects its arguments.
 func (f *fragmentFinder) walk(expr parser.Expr, once bool) {
+	if f.ctx.Err() != nil {
+		return
+	}
+
 	done := f.taken[expr] || f.add(expr, once)
 	if expr == f.blocker {
 		f.blocker = nil
@@ -295,7 +301,7 @@ func (f *fragmentFinder) excerpt(expr parser.Expr) (string, bool) {
 			text[i] = ' '
 		}
 	}
-	again, err := f.parser.Parse(stmt.Request(string(text)))
+	again, err := f.parser.Parse(f.ctx, stmt.Request(string(text)))
 	if err != nil {
 		return "", false
 	}

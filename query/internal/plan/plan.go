@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"context"
 	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
@@ -61,20 +62,22 @@ type Local struct {
 }
 
 // New returns the plan for a statement. It uses the parser only to check the text of fragments.
-func New(stmt *syntax.Statement, settings Settings, statements *syntax.Parser) *Plan {
+//
+// If ctx ends, it stops looking for fragments and fallbacks. The plan is still valid, and its evaluation reports the error.
+func New(ctx context.Context, stmt *syntax.Statement, settings Settings, statements *syntax.Parser) *Plan {
 	p := &Plan{Stmt: stmt, Settings: settings}
 	if settings.Cache {
 		p.Caching = planCaching(stmt)
 	}
 	if settings.PushDown {
-		p.Fragments, p.Declined = findFragments(p, statements)
+		p.Fragments, p.Declined = findFragments(ctx, p, statements)
 	}
-	p.Local = p.LocalAfter(p.Fragments)
+	p.Local = p.LocalAfter(ctx, p.Fragments)
 	return p
 }
 
 // LocalAfter returns what remains to be evaluated if the given fragments have succeeded.
-func (p *Plan) LocalAfter(fragments []*Fragment) Local {
+func (p *Plan) LocalAfter(ctx context.Context, fragments []*Fragment) Local {
 	stmt := &p.Stmt.EvalStmt
 	if len(fragments) > 0 {
 		replacements := map[parser.Expr]parser.Expr{}
@@ -91,7 +94,7 @@ func (p *Plan) LocalAfter(fragments []*Fragment) Local {
 	case p.Settings.DelayedNameRemoval:
 		local.Fallback = "delayed name removal"
 	case p.Settings.StepStats || !fallback.IsPlainRange(stmt.Expr): // exec.Run streams a plain range selector
-		local.Fallbacks, local.Fallback = fallback.Find(stmt)
+		local.Fallbacks, local.Fallback = fallback.Find(ctx, stmt)
 	}
 	return local
 }

@@ -64,18 +64,18 @@ func describeCase(t *testing.T, line string) []string {
 		*flags[word] = true
 	}
 	statements := syntax.NewParser(syntax.Bounded(parser.Options{EnableExperimentalFunctions: true, EnableBinopFillModifiers: true}), 0)
-	stmt, err := statements.Parse(req)
+	stmt, err := statements.Parse(t.Context(), req)
 	require.NoError(t, err, line)
 
 	before := stmt.Expr.String()
-	p := New(stmt, settings, statements)
+	p := New(t.Context(), stmt, settings, statements)
 	lines := describeCaching(p.Caching)
 	for _, f := range p.Fragments {
 		lines = append(lines, describeFragment(p, f))
 		for _, j := range f.Joins {
 			lines = append(lines, "  small side: "+strings.TrimSpace(j.Text))
 		}
-		for _, other := range p.Instead(f, len(p.Fragments), statements) {
+		for _, other := range p.Instead(t.Context(), f, len(p.Fragments), statements) {
 			lines = append(lines, "  if it fails, "+describeFragment(p, other))
 		}
 	}

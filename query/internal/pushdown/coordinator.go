@@ -91,7 +91,7 @@ func (c *Coordinator) Push(ctx context.Context, q *execute.Query, prepared *cach
 	if err := limit.Check(limit.Spent); err != nil {
 		return nil, err
 	}
-	return p.substitute(parts), nil
+	return p.substitute(ctx, parts), nil
 }
 
 type localKey struct{}
@@ -118,7 +118,7 @@ func (p *push) runAll(ctx context.Context) (parts []*part, _ error) {
 		fragments = nil
 		for _, x := range parts[first:] {
 			if x.result == nil {
-				fragments = append(fragments, planned.Instead(x.Fragment, len(parts)+len(fragments), p.Parser)...)
+				fragments = append(fragments, planned.Instead(ctx, x.Fragment, len(parts)+len(fragments), p.Parser)...)
 			} else {
 				x.vector = computed.NewVector(x.Marker, &x.req, x.result.Groups, x.result.Candidates)
 			}
@@ -190,7 +190,7 @@ func (p *push) run(ctx context.Context, x *part) (_ *partial.Answer, err error) 
 }
 
 // substitute makes the query read the results of the parts that have succeeded, and returns those.
-func (p *push) substitute(parts []*part) Pushed {
+func (p *push) substitute(ctx context.Context, parts []*part) Pushed {
 	q := p.query
 	pushed := slices.DeleteFunc(slices.Clone(parts), func(x *part) bool { return x.result == nil })
 	// Of two equal annotations, the result shows the later one.
@@ -206,7 +206,7 @@ func (p *push) substitute(parts []*part) Pushed {
 		}
 	}
 	if len(pushed) < len(parts) {
-		q.Local = q.Plan.LocalAfter(fragments)
+		q.Local = q.Plan.LocalAfter(ctx, fragments)
 	}
 	return pushed
 }

@@ -99,7 +99,7 @@ type operand struct {
 
 // evaluateOperand evaluates the small side of a join as a query of its own. It fails as soon as the result exceeds maxBytes.
 func (p *push) evaluateOperand(ctx context.Context, x *part, j *plan.Join, maxBytes int) (*operand, error) {
-	stmt, err := p.Parser.Parse(p.query.Plan.Stmt.Request(j.Text))
+	stmt, err := p.Parser.Parse(ctx, p.query.Plan.Stmt.Request(j.Text))
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (p *push) evaluateOperand(ctx context.Context, x *part, j *plan.Join, maxBy
 		tracing = execute.StartTracing(j.Text, p.Clock)
 	}
 	var read allowance.LastCount
-	planned := plan.New(stmt, p.query.Plan.Settings.ForOperand(), p.Parser)
+	planned := plan.New(ctx, stmt, p.query.Plan.Settings.ForOperand(), p.Parser)
 	q := &execute.Query{Plan: planned, Local: planned.Local, Source: p.query.Source, Tracer: tracing.Tracer}
 	q.Source.Allowance.Meter = &read
 	q.Source.Recorder = &downsampled.Recorder{}

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
@@ -9,6 +10,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/ast"
+	"github.com/strandline-db/strandline/query/internal/interrupt"
 	"github.com/strandline-db/strandline/query/internal/rangedep"
 )
 
@@ -75,8 +78,10 @@ func (p *Parser) ParsedBytes(text string) int64 {
 }
 
 // Parse returns the statement of a request. Its errors are those of promql.Engine, or are about a limit.
-func (p *Parser) Parse(req Request) (*Statement, error) {
-	t, err := p.treeOf(&req)
+//
+// The parser and the preprocessor of Prometheus cannot be interrupted, so it checks ctx before each.
+func (p *Parser) Parse(ctx context.Context, req Request) (*Statement, error) {
+	t, err := p.treeOf(ctx, &req)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +93,7 @@ func (p *Parser) Parse(req Request) (*Statement, error) {
 	return s, nil
 }
 
-func (p *Parser) treeOf(req *Request) (*tree, error) {
+func (p *Parser) treeOf(ctx context.Context, req *Request) (*tree, error) {
 	if t := p.lookup(req.Text); t != nil {
 		return t, checkType(t.expr, req)
 	}
@@ -96,11 +101,19 @@ func (p *Parser) treeOf(req *Request) (*tree, error) {
 	if short {
 		t.text = strings.Clone(req.Text) // the tree refers to the text, which may be part of a larger string
 	}
+
+	if err := interrupt.Err(ctx, interrupt.Preparation); err != nil {
+		return nil, err
+	}
 	expr, err := p.parser.ParseExpr(t.text)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkType(expr, req); err != nil {
+		return nil, err
+	}
+
+	if err := interrupt.Err(ctx, interrupt.Preparation); err != nil {
 		return nil, err
 	}
 	t.rangeDependence = rangedep.Reason(expr)
@@ -142,7 +155,7 @@ func (p *Parser) keep(t *tree) {
 }
 
 func checkType(expr parser.Expr, req *Request) error {
-	if kind := expr.Type(); req.Step != 0 && kind != parser.ValueTypeVector && kind != parser.ValueTypeScalar {
+	if kind := ast.TypeOf(expr); req.Step != 0 && kind != parser.ValueTypeVector && kind != parser.ValueTypeScalar {
 		return fmt.Errorf("invalid expression type %q for range query, must be Scalar or instant Vector", parser.DocumentedType(kind))
 	}
 	return nil

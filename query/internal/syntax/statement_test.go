@@ -13,7 +13,7 @@ import (
 func parseAt(t *testing.T, p *Parser, text string, seconds int64) *Statement {
 	t.Helper()
 	at := time.Unix(seconds, 0)
-	s, err := p.Parse(Request{Text: text, Start: at, End: at, SubqueryStep: time.Minute})
+	s, err := p.Parse(t.Context(), Request{Text: text, Start: at, End: at, SubqueryStep: time.Minute})
 	require.NoError(t, err)
 	require.Equal(t, at, s.End)
 	return s
@@ -34,11 +34,11 @@ func TestTreesAreReusedUnlessTheyDependOnTheRange(t *testing.T) {
 func TestReusedTreesAreChecked(t *testing.T) {
 	p := NewParser(Bounded(parser.Options{}), 0)
 	parseAt(t, p, `x[5m]`, 1)
-	_, err := p.Parse(Request{Text: `x[5m]`, Start: time.Unix(0, 0), End: time.Unix(60, 0), Step: time.Second})
+	_, err := p.Parse(t.Context(), Request{Text: `x[5m]`, Start: time.Unix(0, 0), End: time.Unix(60, 0), Step: time.Second})
 	require.EqualError(t, err, `invalid expression type "range vector" for range query, must be Scalar or instant Vector`)
 
 	parseAt(t, p, `max_over_time(x[1d:])`, 1)
-	_, err = p.Parse(Request{Text: `max_over_time(x[1d:])`, SubqueryStep: time.Millisecond})
+	_, err = p.Parse(t.Context(), Request{Text: `max_over_time(x[1d:])`, SubqueryStep: time.Millisecond})
 	require.ErrorContains(t, err, "subquery steps")
 }
 
