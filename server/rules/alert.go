@@ -226,14 +226,11 @@ func (r *Alerts) Due(ts time.Time, resend, interval time.Duration) []Alert {
 	defer r.mu.Unlock()
 
 	var due []Alert
-	for _, e := range r.mu.entries {
-		if e.IsDue(ts, resend) {
-			e.LastSentAt = ts
-			e.ValidUntil = ts.Add(notification.ValidPeriods * max(interval, resend))
-			due = append(due, e.Alert)
-		}
+	for _, e := range r.sortedLocked(func(e *alertstate.Entry) bool { return e.IsDue(ts, resend) }) {
+		e.LastSentAt = ts
+		e.ValidUntil = ts.Add(notification.ValidPeriods * max(interval, resend))
+		due = append(due, e.Alert)
 	}
-	slices.SortFunc(due, func(a, b Alert) int { return labels.Compare(a.Labels, b.Labels) })
 	return due
 }
 
@@ -249,10 +246,27 @@ func (r *Alerts) entries() []alertstate.Entry {
 	return list
 }
 
-// sortedEntries returns the entries for which keep returns true, sorted by labels.
+// sortedEntries returns copies of the entries for which keep returns true, sorted by labels.
 func (r *Alerts) sortedEntries(keep func(*alertstate.Entry) bool) []alertstate.Entry {
-	list := slices.DeleteFunc(r.entries(), func(e alertstate.Entry) bool { return !keep(&e) })
-	slices.SortFunc(list, func(a, b alertstate.Entry) int { return labels.Compare(a.Labels, b.Labels) })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	sorted := r.sortedLocked(keep)
+	list := make([]alertstate.Entry, len(sorted))
+	for i, e := range sorted {
+		list[i] = *e
+	}
+	return list
+}
+
+// sortedLocked is like sortedEntries, but does not copy them.
+func (r *Alerts) sortedLocked(keep func(*alertstate.Entry) bool) (list []*alertstate.Entry) {
+	for _, e := range r.mu.entries {
+		if keep(e) {
+			list = append(list, e)
+		}
+	}
+	slices.SortFunc(list, func(a, b *alertstate.Entry) int { return labels.Compare(a.Labels, b.Labels) })
 	return list
 }
 

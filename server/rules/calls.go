@@ -18,7 +18,7 @@ import (
 // The paths of callReports.
 const (
 	pathRules  = "/rules/rules"  // the query is that of /api/v1/rules
-	pathAlerts = "/rules/alerts" // the query is empty
+	pathAlerts = "/rules/alerts" // the query is that of /api/v1/alerts
 )
 
 // The calls between nodes.

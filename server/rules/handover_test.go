@@ -589,10 +589,14 @@ func TestAPIMergesNodes(t *testing.T) {
 					Groups         []struct {
 						Rules []struct{ Name, State string }
 					}
-					Alerts []struct{ Labels struct{ Alertname string } }
+					Alerts   []struct{ Labels struct{ Alertname string } }
+					Excluded *alertCounts
 				}
 			}
 			require.NoError(p.t, json.Unmarshal(rc.Response.Body(), &res))
+			if res.Data.Excluded != nil {
+				summary = append(summary, fmt.Sprintf("%+v", *res.Data.Excluded))
+			}
 			for _, g := range res.Data.Groups {
 				summary = append(summary, g.Rules[0].Name+" "+g.Rules[0].State)
 			}
@@ -610,6 +614,7 @@ func TestAPIMergesNodes(t *testing.T) {
 		c.assign("c", 1)
 		for node := range c.nodes {
 			require.Equal(p.t, []string{"a", "b", "c"}, get(node, "/api/v1/alerts"))
+			require.Equal(p.t, []string{"{Firing:3 Pending:0}"}, get(node, "/api/v1/alerts?exclude_alerts=true"))
 			require.Equal(p.t, []string{"b firing"}, get(node, "/api/v1/rules?rule_name[]=b"))
 			require.Equal(p.t, []string{"a firing", "b firing"}, get(node, "/api/v1/rules?group_limit=2"))
 			require.Equal(p.t, []string{"c firing"}, get(node, "/api/v1/rules?group_limit=2&group_next_token="+token))

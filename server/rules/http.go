@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
@@ -39,14 +39,15 @@ type API struct {
 	// receivers returns the URLs of the active Alertmanagers.
 	receivers func() []string
 	// responses lets equal concurrent requests share their work. Encoding thousands of alerts is expensive, and
-	// every open web UI polls them.
+	// many clients can poll them.
 	responses singleflight.Group
 	forwarded singleflight.Group // the same for the responses of the leader
+	encoding  jsonv2.Options
 }
 
 // NewAPI returns an API over m.
 func NewAPI(m *Manager, p parser.Parser, receivers func() []string) *API {
-	return &API{m: m, parser: p, receivers: receivers}
+	return &API{m: m, parser: p, receivers: receivers, encoding: encodingOptions()}
 }
 
 func (a *API) serveRules(rc *fasthttp.RequestCtx) {
@@ -65,12 +66,14 @@ func (a *API) serveAlertmanagers(rc *fasthttp.RequestCtx) {
 	a.respond(rc, false, func(context.Context, *fasthttp.Args) (any, []string, error) { return a.alertmanagers(), nil, nil })
 }
 
-func (a *API) listRules(rc *fasthttp.RequestCtx) {
-	listsAlerts := !rc.QueryArgs().GetBool("exclude_alerts") || scope.Of(rc) != nil
-	a.respond(rc, listsAlerts, a.rules)
-}
+func (a *API) listRules(rc *fasthttp.RequestCtx) { a.respond(rc, collectsAlerts(rc), a.rules) }
 
-func (a *API) listAlerts(rc *fasthttp.RequestCtx) { a.respond(rc, true, a.alerts) }
+func (a *API) listAlerts(rc *fasthttp.RequestCtx) { a.respond(rc, collectsAlerts(rc), a.alerts) }
+
+// collectsAlerts reports whether a request needs the individual alerts. With a scope, they determine what is visible.
+func collectsAlerts(rc *fasthttp.RequestCtx) bool {
+	return !rc.QueryArgs().GetBool("exclude_alerts") || scope.Of(rc) != nil
+}
 
 // respond sends the result of build in the envelope of the Prometheus API.
 func (a *API) respond(rc *fasthttp.RequestCtx, listsAlerts bool, build func(context.Context, *fasthttp.Args) (data any, warnings []string, err error)) {
@@ -87,16 +90,12 @@ func (a *API) respond(rc *fasthttp.RequestCtx, listsAlerts bool, build func(cont
 		if err != nil {
 			return nil, err
 		}
-		ok := map[string]any{"status": "success", "data": data}
-		if len(warnings) > 0 {
-			ok["warnings"] = warnings
-		}
-		return json.Marshal(ok)
+		return jsonv2.Marshal(&successJSON{Data: data, Status: "success", Warnings: warnings}, a.encoding)
 	})
 	switch failed, isRead := err.(readError); {
 	case isRead:
 		api.Fail(rc, failed.error)
-	case body == nil: // unlike the nil slice from json.Marshal
+	case body == nil: // unlike the nil slice from jsonv2.Marshal
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", err.Error())
 	case err != nil:
 		httpjson.Error(rc, fasthttp.StatusInternalServerError, "internal", "failed to encode the response")
@@ -141,6 +140,27 @@ type alertJSON struct {
 
 type activeAlertsJSON struct {
 	Alerts []alertJSON `json:"alerts"`
+	// Excluded is set with exclude_alerts, and counts the alerts instead.
+	Excluded *alertCounts `json:"excluded,omitempty"`
+}
+
+// alertCounts has the number of active alerts in each state.
+type alertCounts struct {
+	Firing  int `json:"firing"`
+	Pending int `json:"pending"`
+}
+
+// add adds the alerts of a report, both the listed and the excluded ones.
+func (c *alertCounts) add(r *groupReport) {
+	c.Firing += r.Excluded.Firing
+	c.Pending += r.Excluded.Pending
+	for i := range r.Alerts {
+		if r.Alerts[i].State == Firing.String() {
+			c.Firing++
+		} else {
+			c.Pending++
+		}
+	}
 }
 
 type alertmanagerJSON struct {
@@ -221,35 +241,70 @@ type recordingJSON struct {
 	Type           string        `json:"type"`
 }
 
-// alertsJSON returns the active alerts of a rule, sorted by labels.
-func alertsJSON(alerts *Alerts) []alertJSON {
-	active := alerts.sortedEntries((*alertstate.Entry).IsActive)
-	out := make([]alertJSON, len(active))
-	for i, e := range active {
-		out[i] = alertJSON{Labels: e.Labels, Annotations: e.Annotations, State: e.State.String(), ActiveAt: e.ActiveAt,
+// appendJSON appends the active alerts, sorted by labels.
+func (r *Alerts) appendJSON(list []alertJSON) []alertJSON {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	active := r.sortedLocked((*alertstate.Entry).IsActive)
+	list = slices.Grow(list, len(active))
+	for _, e := range active {
+		j := alertJSON{Labels: e.Labels, Annotations: e.Annotations, State: e.State.String(), ActiveAt: e.ActiveAt,
 			KeepFiringSince: e.KeepFiringSince, Value: strconv.FormatFloat(e.Value, 'e', -1, 64), HeldBy: e.HeldBy}
 		if e.HeldBy != "" {
-			out[i].HeldSince = e.UnknownSince
-			out[i].SilentSince = e.SilentSince
-			out[i].HeldUntil = e.HeldUntil
+			j.HeldSince = e.UnknownSince
+			j.SilentSince = e.SilentSince
+			j.HeldUntil = e.HeldUntil
 		}
+		list = append(list, j)
 	}
-	return out
+	return list
 }
 
-func (a *API) alerts(request context.Context, _ *fasthttp.Args) (any, []string, error) {
-	list := []alertJSON{}
-	reports, warnings := a.reports(pathAlerts, nil, "")
+// countInto adds the active alerts to c.
+func (r *Alerts) countInto(c *alertCounts) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	for _, e := range r.mu.entries {
+		switch e.State {
+		case Firing:
+			c.Firing++
+		case Pending:
+			c.Pending++
+		}
+	}
+}
+
+func (a *API) alerts(request context.Context, args *fasthttp.Args) (any, []string, error) {
+	excludes, err := excludesAlerts(args)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	// Only their labels show which alerts a scope can see.
+	f := &filter{bare: excludes && scope.Of(request) == nil}
+	reports, warnings := a.reports(pathAlerts, f, "exclude_alerts="+strconv.FormatBool(f.bare))
 	reports, warnings = a.restrict(request, reports, warnings)
+
+	var counts alertCounts
+	for i := range reports {
+		counts.add(&reports[i])
+	}
+	if excludes {
+		return activeAlertsJSON{Alerts: []alertJSON{}, Excluded: &counts}, warnings, nil
+	}
+
+	list := make([]alertJSON, 0, counts.Firing+counts.Pending)
 	for _, r := range reports {
 		list = append(list, r.Alerts...)
 	}
-	return activeAlertsJSON{list}, warnings, nil
+	return activeAlertsJSON{Alerts: list}, warnings, nil
 }
 
 // AlertLabels returns the labels of the pending and firing alerts of all reachable nodes.
 func (a *API) AlertLabels() (list []labels.Labels) {
-	reports, _ := a.reports(pathAlerts, nil, "")
+	reports, _ := a.reports(pathAlerts, &filter{}, "")
 	for _, r := range reports {
 		for _, alert := range r.Alerts {
 			list = append(list, alert.Labels)
@@ -288,10 +343,8 @@ func (a *API) filterOf(args *fasthttp.Args) (f filter, err error) {
 		return f, bad("type", fmt.Errorf("not supported value %q", typ))
 	}
 	f.alerting, f.recording = typ != "record", typ != "alert"
-	if s := strings.ToLower(string(args.Peek("exclude_alerts"))); s != "" {
-		if f.bare, err = strconv.ParseBool(s); err != nil {
-			return f, bad("exclude_alerts", fmt.Errorf("error converting exclude_alerts: %w", err))
-		}
+	if f.bare, err = excludesAlerts(args); err != nil {
+		return f, err
 	}
 	f.names, f.groups, f.files = many(args, "rule_name[]"), many(args, "rule_group[]"), many(args, "file[]")
 	if f.selectors, err = a.selectors(many(args, "match[]")); err != nil {
@@ -313,6 +366,20 @@ func (a *API) filterOf(args *fasthttp.Args) (f filter, err error) {
 		f.limit = int(n)
 	}
 	return f, nil
+}
+
+// excludesAlerts returns the parameter exclude_alerts.
+func excludesAlerts(args *fasthttp.Args) (bool, error) {
+	s := strings.ToLower(string(args.Peek("exclude_alerts")))
+	if s == "" {
+		return false, nil
+	}
+
+	excludes, err := strconv.ParseBool(s)
+	if err != nil {
+		return false, fmt.Errorf("invalid parameter %q: error converting exclude_alerts: %w", "exclude_alerts", err)
+	}
+	return excludes, nil
 }
 
 func many(args *fasthttp.Args, name string) []string {
@@ -418,7 +485,7 @@ func (f *filter) alertingRule(r *rule, o outcome, suspended bool) alertingJSON {
 		KeepFiringFor: r.spec.KeepFiringFor.Seconds(), Labels: r.spec.Labels, Annotations: r.spec.Annotations, Health: o.health,
 		LastError: text(o.err), Warnings: o.warnings, Infos: o.infos, EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "alerting"}
 	if !f.bare {
-		j.Alerts = alertsJSON(r.alerts)
+		j.Alerts = r.alerts.appendJSON([]alertJSON{})
 	}
 	if suspended { // Its alerts expire in Alertmanager.
 		j.State = Unknown.String()

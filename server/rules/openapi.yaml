@@ -1,6 +1,6 @@
 # The parts of the OpenAPI document that only the routes of this package use.
 parameters:
-  exclude_alerts: {type: boolean, description: Omit the active alerts of each rule}
+  exclude_alerts: {type: boolean, description: "Omit the active alerts; /api/v1/alerts returns their number by state instead"}
   "file[]": {type: array, items: {type: string}, description: Return only the rules in these files}
   group: {type: string, description: Name of a rule group}
   group_limit: {type: integer, minimum: 1, description: Maximum number of rule groups per response}

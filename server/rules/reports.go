@@ -11,13 +11,15 @@ import (
 
 // groupReport is a group with either its rules or its alerts.
 type groupReport struct {
-	Group   groupJSON
-	Alerts  []alertJSON
-	Scope   string `json:",omitempty"` // with which the group was stored
-	Local   bool   `json:",omitempty"` // every node reports its own alerts of the group
-	running bool   // on some node
-	problem error  // why this node cannot evaluate it
-	group   *group // nil if the report is from another node
+	Group  groupJSON
+	Alerts []alertJSON
+	// Excluded counts the alerts that Alerts omits because of exclude_alerts. A node of release 0.8.0 omits none.
+	Excluded alertCounts `json:",omitzero"`
+	Scope    string      `json:",omitempty"` // with which the group was stored
+	Local    bool        `json:",omitempty"` // every node reports its own alerts of the group
+	running  bool        // on some node
+	problem  error       // why this node cannot evaluate it
+	group    *group      // nil if the report is from another node
 }
 
 // UnmarshalJSON keeps the rules of another node encoded.
@@ -46,8 +48,12 @@ func (g *group) report(path string, f *filter) groupReport {
 	r.problem = g.o.problem(g.spec)
 	if path == pathAlerts {
 		for _, rule := range g.rules {
-			if rule.alerts != nil && r.problem == nil {
-				r.Alerts = append(r.Alerts, alertsJSON(rule.alerts)...)
+			switch {
+			case rule.alerts == nil || r.problem != nil:
+			case f.bare && !r.Local: // Several nodes can have the same local alert, which must count once.
+				rule.alerts.countInto(&r.Excluded)
+			default:
+				r.Alerts = rule.alerts.appendJSON(r.Alerts)
 			}
 		}
 	} else if wants(f.groups, g.spec.Name) && wants(f.files, g.spec.File) {

@@ -26,6 +26,7 @@ func (a *API) Routes() []routing.Route {
 			Methods: []string{"GET"}, Path: "/api/v1/alerts",
 			Summary: "List active alerts from alerting rules",
 			Role:    auth.Read, Scoped: true, Admission: routing.QueuedSeparately,
+			Params:   "exclude_alerts",
 			Response: routing.Schema{Name: "Alerts", Value: activeAlertsJSON{}},
 			Handler:  a.serveAlerts,
 		},

@@ -42,6 +42,7 @@ func TestScopeSeesOnlyItsRulesAndAlerts(t *testing.T) {
 					GroupNextToken string
 					Groups         []struct{ Rules []alertingJSON }
 					Alerts         []alertJSON
+					Excluded       *alertCounts
 				}
 			}
 			require.NoError(p.t, json.Unmarshal(rc.Response.Body(), &res))
@@ -49,6 +50,9 @@ func TestScopeSeesOnlyItsRulesAndAlerts(t *testing.T) {
 				for _, r := range g.Rules {
 					summary = append(summary, fmt.Sprint(r.Name, " ", r.State, " ", len(r.Alerts), r.LastError))
 				}
+			}
+			if res.Data.Excluded != nil {
+				summary = append(summary, fmt.Sprintf("%+v", *res.Data.Excluded))
 			}
 			for _, a := range res.Data.Alerts {
 				summary = append(summary, a.Labels.String())
@@ -65,6 +69,7 @@ func TestScopeSeesOnlyItsRulesAndAlerts(t *testing.T) {
 		for node := range c.nodes {
 			for _, selector := range []string{mine, `{instance!="other"}`} {
 				require.Equal(p.t, []string{`{alertname="Down", instance="mine"}`}, get(node, selector, "/api/v1/alerts"))
+				require.Equal(p.t, []string{"{Firing:1 Pending:0}"}, get(node, selector, "/api/v1/alerts?exclude_alerts=true"))
 				require.Equal(p.t, append([]string{"Down firing 1", labeled}, own...), get(node, selector, "/api/v1/rules"))
 			}
 			require.Equal(p.t, []string{"Down firing 0", labeled}, get(node, mine, "/api/v1/rules?exclude_alerts=true&group_limit=1"))

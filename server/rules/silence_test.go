@@ -104,7 +104,7 @@ func visibleAlerts(p *process, m *Manager, within ...string) []alertJSON {
 		rc.SetUserValue(scope.Key{}, s)
 	}
 
-	data, _, err := NewAPI(m, p.engine.Parser(), nil).alerts(&rc, nil)
+	data, _, err := NewAPI(m, p.engine.Parser(), nil).alerts(&rc, &fasthttp.Args{})
 	require.NoError(p.t, err)
 	return data.(activeAlertsJSON).Alerts
 }

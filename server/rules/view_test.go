@@ -172,7 +172,7 @@ func (w *viewWorld) graph(v viewer, view ruleView, expr string) (values []float6
 
 // alertValues returns the sorted values of the alerts of a rule.
 func (w *viewWorld) alertValues(name string) (values []float64) {
-	data, _, err := NewAPI(w.previews.m, w.engine.Parser(), nil).alerts(w.Context(), nil)
+	data, _, err := NewAPI(w.previews.m, w.engine.Parser(), nil).alerts(w.Context(), &fasthttp.Args{})
 	require.NoError(w, err)
 	for _, a := range data.(activeAlertsJSON).Alerts {
 		var value float64

@@ -9,6 +9,9 @@ import { useSession } from './session'
 const step = 5 // seconds
 const pushedInterval = 15 // seconds between requests while the live query signals changes
 
+/** The response with exclude_alerts. During an upgrade, a leader of release 0.8.0 still lists the alerts. */
+interface ActiveAlerts { alerts: { state: string }[], excluded?: { firing: number } }
+
 /**
  * The number of firing alerts, as the rules report it. ALERTS cannot provide that number, because its series outlast
  * a restart by the lookback delta. A live query, which all browser tabs share, only signals when to request it early.
@@ -16,7 +19,7 @@ const pushedInterval = 15 // seconds between requests while the live query signa
 export function Firing(): JSX.Element | null {
   const { live, entered, denied } = useSession()
   const interval = live.state.is === 'polling' ? pollInterval : pushedInterval
-  const { data, warnings, error, again } = usePolled<{ alerts: { state: string }[] }>(entered ? 'alerts' : '', {}, 1000 * interval)
+  const { data, warnings, error, again } = usePolled<ActiveAlerts>(entered ? 'alerts' : '', { exclude_alerts: 'true' }, 1000 * interval)
   const [series, setSeries] = useState<number | null>(null)
   useEffect(() => {
     if (!entered) return undefined // nobody has signed in yet
@@ -33,7 +36,7 @@ export function Firing(): JSX.Element | null {
       },
     })
   }, [live, entered])
-  const count = data?.alerts.filter(a => a.state === 'firing').length ?? 0
+  const count = data?.excluded?.firing ?? data?.alerts.filter(a => a.state === 'firing').length ?? 0
   useEffect(() => {
     if (data && series !== null && series !== count) again()
   }, [series])
