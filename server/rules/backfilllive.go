@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
-	"github.com/strandline-db/strandline/server/rules/internal/output"
 )
 
 // liveGroup implements backfill.LiveGroup.
@@ -86,8 +85,7 @@ func (r backfillRecorder) Record(ctx context.Context, run backfill.QueryFunc, t 
 
 // Store implements backfill.Recorder.
 func (r backfillRecorder) Store(ctx context.Context, to backfill.Appender, results promql.Vector, t time.Time) error {
-	_, err := r.rule.store(ctx, to, r.rule.wrote.MatchLabeled(results), t.UnixMilli(), new(output.Written))
-	return err
+	return r.rule.store(ctx, to, r.rule.wrote.MatchLabeled(results), t.UnixMilli())
 }
 
 // AssumeStored implements backfill.Recorder.

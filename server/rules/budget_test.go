@@ -78,8 +78,9 @@ func TestOutputIsCharged(t *testing.T) {
 			o.EnsureDefaults()
 			test.spec.Name = "rule"
 			test.spec.Labels = labels.NewBuilder(test.spec.Labels).Set("team", strings.Repeat("y", 50)).Labels()
-			g := newGroup(&GroupSpec{Limit: test.limit, Rules: []Spec{test.spec}}, o, nil)
-			_, _, err := g.evaluateRule(t.Context(), g.rules[0], &iteration{ts: time.Unix(1, 0)}, false)
+			g := newGroup(&GroupSpec{Interval: time.Minute, Limit: test.limit, Rules: []Spec{test.spec}}, o, nil)
+			g.evaluate(t.Context(), time.Unix(1, 0))
+			err := g.rules[0].outcome().err
 			if !errors.Is(err, test.want) || (charged > 0) != (err == nil) || len(b.Status().Reads) > 0 {
 				t.Errorf("got %v, want %v; %d bytes were charged during the write; afterwards: %+v", err, test.want, charged, b.Status())
 			}

@@ -10,10 +10,9 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/fair"
-	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 	"github.com/strandline-db/strandline/server/rules/internal/output"
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // iteration is the evaluation of all rules of a group at one slot.
@@ -24,6 +23,24 @@ type iteration struct {
 	unsynced error // why a query may not see all earlier writes
 	written  output.Written
 	samples  int
+	// pending are the rules whose results await their write. Unless unsynced is nil, there is at most one.
+	pending []*ruleRun
+	// interrupted means that a handover or a shutdown has made a rule fail.
+	interrupted bool
+}
+
+// ruleRun is the evaluation of one rule in an iteration.
+type ruleRun struct {
+	outcome // its err is that of the query until finishRule
+	rule    *rule
+	index   int // in the group
+	access  *auth.Access
+	partial bool // an alerting rule uses Options.Partial
+
+	results *output.Results // nil if the query has failed
+	read    *budget.Read    // is charged for the results
+
+	storeErr, webhookErr error
 }
 
 // evaluate runs all rules once, in order. Each sees the results of the previous ones.
@@ -38,14 +55,18 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	}
 
 	for i, r := range g.rules {
+		if !g.mayPostponeWrite(it, r) {
+			g.storePending(ctx, it)
+		}
 		if ctx.Err() != nil {
-			return
+			it.interrupted = true
+			break
 		}
-		o := g.runRule(ctx, r, it)
-		if o.err != nil && ctx.Err() != nil { // A handover or a shutdown is not a failure of the rule.
-			return
-		}
-		g.reportOutcome(i, o, ts)
+		g.runRule(ctx, it, i)
+	}
+	g.storePending(ctx, it)
+	if it.interrupted {
+		return
 	}
 
 	g.markGone(ctx, ts, it.written)
@@ -53,65 +74,100 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	g.recordIteration(start, it.samples)
 }
 
-// runRule evaluates a rule if the state of the storage and of its owner allows that.
-func (g *group) runRule(ctx context.Context, r *rule, it *iteration) (o outcome) {
-	o.at = g.o.Clock.Now()
-	partial := it.unsynced != nil && !r.spec.constant
-	if it.denied != nil || partial && !g.evaluatesPartially(r) {
+// runRule evaluates the rule at an index if the state of the storage and of its owner allows that. If the rule has series to
+// write, it becomes pending.
+func (g *group) runRule(ctx context.Context, it *iteration, index int) {
+	r := g.rules[index]
+	run := &ruleRun{rule: r, index: index, partial: it.unsynced != nil && !r.spec.constant}
+	run.at = g.o.Clock.Now()
+	if it.denied != nil || run.partial && !g.evaluatesPartially(r) {
 		r.queriedAt = time.Time{}
-		o.err = cmp.Or(it.denied, it.unsynced)
-		o.invalid = it.denied != nil && !isOrphaned(it.denied)
-		return o
+		run.err = cmp.Or(it.denied, it.unsynced)
+		run.invalid = it.denied != nil && !isOrphaned(it.denied)
+		g.reportOutcome(ctx, it, run)
+		return
 	}
 
-	access := it.access.For(r.spec.Query)
+	run.access = it.access.For(r.spec.Query)
 	if r.lacksStartTimes && it.unsynced == nil {
-		g.readStartTimes(g.o.contextOf(ctx, access), r)
+		g.readStartTimes(g.o.contextOf(ctx, run.access), r)
 	}
 
-	ruleCtx := g.o.contextOf(ctx, g.spec.restrictInput(access))
-	n, applied, err := g.evaluateRule(context.WithValue(ruleCtx, notesKey{}, &o.notes), r, it, partial)
-	it.samples += n
-	o.err = err
-	o.invalid = err != nil && !isOutage(err) && !partial
-	if it.unsynced == nil && len(applied) > 0 {
-		it.unsynced = g.o.sync(ctx, applied)
-	}
+	ruleCtx := g.o.contextOf(ctx, g.spec.restrictInput(run.access))
+	run.err = g.evaluateRule(context.WithValue(ruleCtx, notesKey{}, &run.notes), it.ts, run)
+	run.took = g.o.Clock.Now().Sub(run.at)
 
-	if partial {
-		o.warnings = append(o.warnings, partialNote)
-	} else if err == nil && n == 0 && g.spec.subscription == nil {
-		o.warnings = append(o.warnings, g.o.hiddenInput(ctx, g.teamMetrics, g.spec, r.spec, access, it.ts)...)
+	if run.err == nil && g.spec.subscription == nil && r.wrote.HasWrites(run.results) {
+		it.pending = append(it.pending, run)
+	} else {
+		g.finishRule(ctx, it, run)
 	}
-	if err == nil {
-		o.warnings = slices.Concat(o.warnings, r.sharedResults(it.access), g.repairWarnings(r))
+}
+
+// finishRule releases the results of a rule after their write, and reports its errors and warnings.
+func (g *group) finishRule(ctx context.Context, it *iteration, run *ruleRun) {
+	r := run.rule
+	r.updateCharge()
+	run.read.Close()
+
+	samples := 0
+	if run.err == nil {
+		samples = run.results.Len()
+		run.err = run.errorAfterQuery()
 	}
-	if err == nil && r.awaitsInput {
-		o.warnings = append(o.warnings, resumptionNote)
+	it.samples += samples
+	run.invalid = run.err != nil && !isOutage(run.err) && !run.partial
+
+	if run.partial {
+		run.warnings = append(run.warnings, partialNote)
+	} else if run.err == nil && samples == 0 && g.spec.subscription == nil {
+		run.warnings = append(run.warnings, g.o.hiddenInput(ctx, g.teamMetrics, g.spec, r.spec, run.access, it.ts)...)
+	}
+	if run.err == nil {
+		run.warnings = slices.Concat(run.warnings, r.sharedResults(it.access), g.repairWarnings(r))
+	}
+	if run.err == nil && r.awaitsInput {
+		run.warnings = append(run.warnings, resumptionNote)
 	}
 	if !r.queriedAt.Equal(it.ts) {
 		r.queriedAt = time.Time{}
-	} else if r.alerts.waits && g.local == nil && !partial {
-		o.warnings = append(o.warnings, waitingNote)
+	} else if r.alerts.waits && g.local == nil && !run.partial {
+		run.warnings = append(run.warnings, waitingNote)
 	}
 
-	o.took = g.o.Clock.Now().Sub(o.at)
-	return o
+	g.reportOutcome(ctx, it, run)
 }
 
-// reportOutcome publishes the outcome of the rule at an index.
-func (g *group) reportOutcome(index int, o outcome, ts time.Time) {
-	r := g.rules[index]
+// errorAfterQuery returns the errors of a rule whose query has succeeded.
+func (run *ruleRun) errorAfterQuery() error {
+	err := run.storeErr
+	if alerts := run.rule.alerts; alerts != nil && alerts.omitted > 0 {
+		err = errors.Join(fmt.Errorf("%w, so %d alerts were omitted or not updated; aggregate or filter the result", errStateMemory, alerts.omitted), err)
+	}
+	if run.webhookErr != nil {
+		err = errors.Join(err, run.webhookErr)
+	}
+	return err
+}
+
+// reportOutcome publishes the outcome of a rule.
+func (g *group) reportOutcome(ctx context.Context, it *iteration, run *ruleRun) {
+	r, o := run.rule, run.outcome
+	if o.err != nil && ctx.Err() != nil { // A handover or a shutdown is not a failure of the rule.
+		it.interrupted = true
+		return
+	}
+
 	o.health = HealthGood
 	if o.err != nil {
 		o.health = HealthBad
-		g.log.Warn("failed to evaluate rule", "name", r.spec.Name, "index", index, "err", o.err)
+		g.log.Warn("failed to evaluate rule", "name", r.spec.Name, "index", run.index, "err", o.err)
 	}
 
 	g.m.rule(g.spec.Key(), o.took, o.err)
 	r.setOutcome(o)
 	if g.spec.subscription != nil {
-		g.spec.subscription.Evaluated(ts, o.err)
+		g.spec.subscription.Evaluated(it.ts, o.err)
 	}
 }
 
@@ -129,15 +185,15 @@ func (g *group) recordIteration(start time.Time, samples int) {
 	g.mu.cost = 0.8*cmp.Or(g.mu.cost, cost) + 0.2*cost
 }
 
-// evaluateRule queries a rule, sends its alerts and stores its series. It returns their number, and the log entries that store
-// them. With partial, an alerting rule uses Options.Partial.
-func (g *group) evaluateRule(ctx context.Context, r *rule, it *iteration, partial bool) (n int, applied model.Applied, err error) {
+// evaluateRule queries a rule and sends its alerts. It sets the results of run, and its read, which must be closed even after an error.
+func (g *group) evaluateRule(ctx context.Context, ts time.Time, run *ruleRun) error {
+	r := run.rule
 	releaseSlot, err := g.slots.acquire(ctx, g.spec.party(), r)
 	if err != nil {
-		return 0, nil, err
+		return err
 	}
 	isSubscription := g.spec.subscription != nil
-	webhookErr := g.refreshOutbox(r, it.ts)
+	run.webhookErr = g.refreshOutbox(r, ts)
 	if !isSubscription {
 		g.chargeLinks(r)
 	}
@@ -145,78 +201,47 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, it *iteration, partia
 	var check *evidence.Check
 	var awaited *evidence.Awaited
 	if r.alerts != nil {
-		check = g.beginCheck(ctx, r, it.ts, partial)
+		check = g.beginCheck(ctx, r, ts, run.partial)
 	} else {
-		awaited = g.awaitedInput(ctx, r, it.ts)
+		awaited = g.awaitedInput(ctx, r, ts)
 	}
 	r.awaitsInput = awaited != nil
 
 	v := &output.Results{}
-	t := it.ts.Add(-g.spec.Offset)
+	t := ts.Add(-g.spec.Offset)
 	start := g.o.Clock.Now()
 	evaluation := fair.Evaluation{Rule: "rules: " + r.spec.Name, Expr: r.spec.Query, Interval: g.spec.Interval}
-	read, err := g.spec.party().Evaluate(ctx, g.o.Budget, evaluation, func(ctx context.Context) (err error) {
+	run.read, err = g.spec.party().Evaluate(ctx, g.o.Budget, evaluation, func(ctx context.Context) (err error) {
 		if r.alerts != nil {
 			return r.alerts.evaluate(ctx, check, g.spec.Limit)
 		}
 		v, err = r.record(ctx, g.o.Query, t, g.spec.Limit)
 		return err
 	})
-	//lint:ignore SA5001 Evaluate also returns the read with an error.
-	defer read.Close()
-	defer r.updateCharge()
 
 	if r.alerts != nil && err == nil {
-		r.queriedAt = it.ts
+		r.queriedAt = ts
 		if !isSubscription {
-			g.notify(r, it.ts)
+			g.notify(r, ts)
 			v = r.wrote.MatchLabeled(r.alerts.samples(t.UnixMilli()))
 		}
 	}
-	took := g.o.Clock.Now().Sub(start)
-	g.busy += took
-	r.wasQuick = err == nil && took < min(quickRule, g.spec.Interval/10)
+	r.queryTime = g.o.Clock.Now().Sub(start)
+	g.busy += r.queryTime
+	r.wasQuick = err == nil && r.queryTime < min(quickRule, g.spec.Interval/10)
 	releaseSlot()
 	if err != nil {
-		return 0, nil, err
+		return err
 	}
 
 	if awaited != nil {
 		r.wrote.Omit(v, awaited.Affects)
 	}
-	if webhookErr == nil {
-		webhookErr = g.notifyWebhook(ctx, r, check)
+	if run.webhookErr == nil {
+		run.webhookErr = g.notifyWebhook(ctx, r, check)
 	}
-	if !isSubscription {
-		applied, err = g.storeResults(ctx, r, v, it.ts, partial, &it.written)
-	}
-	if r.alerts != nil && r.alerts.omitted > 0 {
-		err = errors.Join(fmt.Errorf("%w, so %d alerts were omitted or not updated; aggregate or filter the result", errStateMemory, r.alerts.omitted), err)
-	}
-	if webhookErr != nil {
-		err = errors.Join(err, webhookErr)
-	}
-	return v.Len(), applied, err
-}
-
-// storeResults writes the series of the evaluation at ts, and returns the log entries that store them.
-func (g *group) storeResults(ctx context.Context, r *rule, v *output.Results, ts time.Time, partial bool, written *output.Written) (model.Applied, error) {
-	to := g.o.Appender
-	if r.alerts == nil { // Without their series, alerts would lose their state in a failover.
-		to = limitedAppender{to}
-		g.noteNewSeries(r, v)
-	} else if partial {
-		to = g.o.Partial.Appender
-	}
-	to = g.o.Arrivals.observing(to, arrival.Source{Group: g.spec.id(), Offset: g.spec.Offset, Waited: g.waited})
-	applied, err := r.store(ctx, to, v, ts.Add(-g.spec.Offset).UnixMilli(), written)
-	if g.spec.local { // its series are only a record, which the alerts do not depend on
-		return nil, nil
-	}
-	if partial && isOutage(err) { // the alerts were evaluated and sent, although some of their series cannot be stored
-		err = nil
-	}
-	return applied, err
+	run.results = v
+	return nil
 }
 
 // markGone writes stale markers for the series of removed rules.

@@ -107,6 +107,7 @@ func specOf(rg *rulefmt.RuleGroup, r *rulefmt.Rule, p parser.Parser) (Spec, erro
 		s.Annotations = labels.FromMap(r.Annotations)
 		s.toleratesMissing = toleratesMissingSeries(expr, s.Labels)
 	}
+	s.metrics = inputMetrics(expr, &s)
 	return s, nil
 }
 

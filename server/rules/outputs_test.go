@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -104,7 +103,7 @@ func TestOutputsAgainstModel(t *testing.T) {
 				want = append(want, output+" stale")
 			}
 		}
-		_, err = r.store(t.Context(), to, matched, 1, new(output.Written))
+		err = r.store(t.Context(), to, matched, 1)
 		require.ElementsMatch(t, want, to.batch, "round %d: the batch", round)
 		require.Equal(t, len(want) > 0 && to.err != nil || int(to.reject) < len(inputs), err != nil, "round %d: whether storing fails: %v", round, err)
 		if to.err == nil {

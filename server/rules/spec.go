@@ -21,6 +21,8 @@ type Spec struct {
 	Labels, Annotations labels.Labels
 	// constant means that the expression has no selectors, so it can be evaluated without the storage.
 	constant bool
+	// metrics are those that the rule can read. nil means all.
+	metrics []string
 	// toleratesMissing means that the alert can be evaluated on some of the series; see Partial.
 	toleratesMissing bool
 	// selectors and withOwnResults are set for the stored rules of teams; see ownresults.go.

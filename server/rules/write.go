@@ -34,7 +34,9 @@ func (g *GroupSpec) seriesReserve(rule *Spec) model.Reserve {
 	return r
 }
 
-// store is output.Set.Store with the rule's reserve of series.
-func (r *rule) store(ctx context.Context, to Appender, v *output.Results, t int64, written *output.Written) (model.Applied, error) {
-	return r.wrote.Store(model.WithReserve(ctx, r.reserve), to, v, t, written)
+// store writes the results of only this rule, with its reserve of series.
+func (r *rule) store(ctx context.Context, to Appender, v *output.Results, t int64) error {
+	writes := []output.Write{{Set: &r.wrote, Results: v}}
+	output.StoreAll(model.WithReserve(ctx, r.reserve), to, writes, t, new(output.Written))
+	return writes[0].Err
 }

@@ -37,48 +37,78 @@ func (w Written) Omit(list []labels.Labels) []labels.Labels {
 	return slices.DeleteFunc(slices.Clone(list), func(ls labels.Labels) bool { return w.has(keyOf(ls)) })
 }
 
-// Store writes results, and stale markers at t for the series of the set that have none, unless another rule has written
-// them. It then replaces the series of the set, adds it to written, and returns the log entries that store the samples.
-func (s *Set) Store(ctx context.Context, to Appender, r *Results, t int64, written *Written) (model.Applied, error) {
-	var ended []string
-	for i, known := range s.list {
-		if !r.continued[i] && !written.has(known.Key()) {
-			ended = append(ended, known.Key())
-		}
-	}
-	size := r.Len() + len(ended)
-	if size == 0 {
-		return nil, nil
+// Write has the results of one rule.
+type Write struct {
+	Set     *Set
+	Results *Results // of the latest call of Set.Match
+	Err     error    // set by StoreAll
+}
+
+// HasWrites reports whether storing the results can add a sample or a stale marker.
+func (s *Set) HasWrites(r *Results) bool { return r.Len() > 0 || len(s.list) > 0 }
+
+// StoreAll writes the results of rules that have no series in common as one batch. That includes stale markers at t for the
+// series of each set that have no result, unless another rule has written them. It then replaces the series of the sets, adds
+// them to written, and returns the log entries that store the samples.
+func StoreAll(ctx context.Context, to Appender, writes []Write, t int64, written *Written) model.Applied {
+	size := 0
+	for _, w := range writes {
+		size += w.Results.Len()
 	}
 
 	b := &model.Batch{Series: make([]model.BatchSeries, 0, size), T: make([]int64, 0, size), V: make([]float64, 0, size)}
-	b.Refs = make([]*model.SeriesRef, r.Len())
-	for i, result := range r.series {
-		appendSample(b, result.Key(), r.samples[i])
-		b.Refs[i] = &result.SeriesRef
+	b.Refs = make([]*model.SeriesRef, 0, size)
+	for _, w := range writes {
+		for i, result := range w.Results.series {
+			appendSample(b, result.Key(), w.Results.samples[i])
+			b.Refs = append(b.Refs, &result.SeriesRef)
+		}
 	}
-	for _, key := range ended {
-		appendSample(b, key, staleMarker(t))
+	for _, w := range writes {
+		for i, known := range w.Set.list {
+			if !w.Results.continued[i] && !written.has(known.Key()) {
+				appendSample(b, known.Key(), staleMarker(t))
+			}
+		}
 	}
-	res, err := to.Append(ctx, b)
-	if err != nil {
-		return nil, err
+	if len(b.Series) == 0 {
+		return nil
 	}
 
+	res, err := to.Append(ctx, b)
+	if err != nil {
+		for i := range writes {
+			writes[i].Err = err
+		}
+		return nil
+	}
+
+	first := 0
+	for i := range writes {
+		writes[i].apply(res.Rejected, first)
+		first += writes[i].Results.Len()
+		*written = append(*written, writes[i].Set)
+	}
+	return res.Applied
+}
+
+// apply updates the set and the error after a batch that has the results from the position first on.
+func (w *Write) apply(rejections []model.Rejection, first int) {
 	var rejected []int
 	var errs []error
-	for _, rejection := range res.Rejected {
-		if rejection.Series >= r.Len() { // It is a stale marker.
+	for _, rejection := range rejections {
+		i := rejection.Series - first
+		if i < 0 || i >= w.Results.Len() { // It is a stale marker, or the result of another rule.
 			continue
 		}
-		rejected = append(rejected, rejection.Series)
+		rejected = append(rejected, i)
 		if len(errs) < maxReportedRejections {
-			errs = append(errs, fmt.Errorf("%w: %s: %w", ErrRejected, r.series[rejection.Series].labels(), rejection.Err))
+			errs = append(errs, fmt.Errorf("%w: %s: %w", ErrRejected, w.Results.series[i].labels(), rejection.Err))
 		}
 	}
-	s.Replace(r, rejected)
-	*written = append(*written, s)
-	return res.Applied, errors.Join(errs...)
+
+	w.Set.Replace(w.Results, rejected)
+	w.Err = errors.Join(errs...)
 }
 
 // MarkStale writes stale markers at t.
@@ -114,7 +144,7 @@ func appendSample(b *model.Batch, key string, s promql.Sample) {
 	b.Series = append(b.Series, added)
 }
 
-// SampleBytes estimates the memory that Store needs for a sample, without its labels.
+// SampleBytes estimates the memory that StoreAll needs for a sample, without its labels.
 func SampleBytes(s promql.Sample) int {
 	if s.H != nil {
 		return 256 + 2*s.H.Size()
