@@ -1,7 +1,6 @@
 package embedded
 
 import (
-	"strings"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -37,12 +36,12 @@ type Point struct {
 // copyLabels returns the value of nameLabel and all other labels, in memory that ls does not share.
 func copyLabels(ls labels.Labels, nameLabel string) (name string, others Labels) {
 	others = make(Labels, ls.Len())
-	ls.Range(func(l labels.Label) {
+	ls.Copy().Range(func(l labels.Label) { // The names and values share this one copy.
 		if l.Name == nameLabel {
-			name = strings.Clone(l.Value)
+			name = l.Value
 			return
 		}
-		others[strings.Clone(l.Name)] = strings.Clone(l.Value)
+		others[l.Name] = l.Value
 	})
 	return name, others
 }
