@@ -72,11 +72,11 @@ func (l *LabelLookup) acquire() labelSet {
 	defer l.mu.Unlock()
 	last := len(l.mu.idle) - 1
 	if last < 0 {
-		return labelSet{shared: l.mu.first, own: &stringSet{}, limit: l.limit}
+		return labelSet{shared: l.mu.first, own: &stringSet{}, next: new(int), limit: l.limit}
 	}
 	own := l.mu.idle[last]
 	l.mu.idle = l.mu.idle[:last]
-	return labelSet{shared: l.mu.first, own: own, limit: l.limit}
+	return labelSet{shared: l.mu.first, own: own, next: new(int), limit: l.limit}
 }
 
 func (l *LabelLookup) release(found *stringSet) {
@@ -112,6 +112,7 @@ type stringSet = serieskeys.LabelSet
 // labelSet has the items that one search can skip. It only writes to own.
 type labelSet struct {
 	shared, own *stringSet
+	next        *int        // see isShared
 	limit       *labelLimit // may be nil
 }
 
@@ -122,11 +123,26 @@ func (s labelSet) lacks(item string) bool {
 	if s.limit.excludes(item) {
 		return false
 	}
-	if _, found := s.shared.Find(model.KeyBytes(item)); found {
+	if s.isShared(item) {
 		return false
 	}
 	_, found := s.own.Find(model.KeyBytes(item))
 	return !found
+}
+
+// isShared reports whether an earlier search has found an item. Shards list their items in nearly the same order, so it
+// compares the successor of the previous one before it hashes the item.
+func (s labelSet) isShared(item string) bool {
+	if items := s.shared.All(); *s.next < len(items) && items[*s.next] == item {
+		*s.next++
+		return true
+	}
+
+	position, found := s.shared.Find(model.KeyBytes(item))
+	if found {
+		*s.next = int(position) + 1
+	}
+	return found
 }
 
 // addItem adds an item for which lacks is true.
