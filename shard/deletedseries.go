@@ -35,11 +35,13 @@ func (sel *Selection) findDeleted(ctx context.Context, b *liveBlock, matches int
 		found = &deletedSeries{block: b.identity}
 	}
 
-	if len(found.deletes) < len(all) {
-		// Comparing a few keys is faster than searching the index for each delete.
-		if matches < b.r.Meta().Series/postingsPerSeries {
+	if pending := len(all) - len(found.deletes); pending > 0 {
+		// Comparing a few keys is faster than searching the index for each delete, unless the block is read repeatedly.
+		isLarge := matches >= b.r.Meta().Series/postingsPerSeries
+		if !isLarge && (matches < pending || !cache.Repeated(key)) {
 			return nil
 		}
+
 		var err error
 		if found, err = found.extend(ctx, b, all); err != nil {
 			return err

@@ -25,6 +25,8 @@
 //     snapshot. It also fails if corruption is found only when the samples are read. The block is
 //     repaired in the background.
 //
+// Label counts come from the indexes of the local shards, and from the selected keys of the others (labelcounts.go).
+//
 // The query cache learns what has changed from the same replicas (changes.go).
 //
 // Feeds work in the same way (feed.go). FeedReader reads each shard from the node that supplies its feed, so
