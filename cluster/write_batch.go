@@ -55,9 +55,8 @@ func (f *forwarder) sendBatches(leader string, proposals ...*proposal) {
 // sendBatch sends one message, and passes each proposal its result.
 func (f *forwarder) sendBatch(l *rpc.Link, proposals []*proposal, writes []wire.Write) {
 	first := proposals[0]
-	receiver := wire.ProtocolOf(l)
-	put := func(dst []byte) []byte { return wire.PutWrites(dst, first.stamp.life, writes, receiver) }
-	m := &rpc.Message{Kind: rpc.KindWrites, Group: wire.MetaGroup, Put: put}
+	request := wire.PutWrites(nil, first.stamp.life, writes, wire.ProtocolOf(l))
+	m := &rpc.Message{Kind: rpc.KindWrites, Group: wire.MetaGroup, Data: request}
 	end := l.Trace(first.origin, m)
 	l.Send(m, nil, func(b []byte, err error) {
 		var results []wire.WriteResult

@@ -26,6 +26,25 @@ func (c *fleet) forwardedBytes(via string, n int) float64 {
 	return float64(sent.Load()-before) / float64(n)
 }
 
+func TestWritesAreCompressedBetweenNodes(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
+		const series = 1000
+		write := func() {
+			for _, via := range []string{"n1", "n2", "n3"} {
+				_, err := c.store(c.nodes[via], paddedBatch(series, c.next.Add(1)))
+				require.NoError(t, err)
+			}
+		}
+		write()
+
+		before := c.net.bytes.Load()
+		write()
+		require.Less(t, c.net.bytes.Load()-before, int64(3*series*15), "uncompressed, a sample costs more than 30 bytes")
+		c.checkReplicated()
+	}, oneShard)
+}
+
 func TestForwardedWritesOmitKnownLabels(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {

@@ -3,7 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 	"fmt"
-	"strings"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,9 +24,19 @@ const labelBytes = 200
 func paddedBatch(n int, at int64) *model.Batch {
 	b := &model.Batch{}
 	for i := range n {
-		b.Add(labels.FromStrings("__name__", "padded", "id", fmt.Sprint(i), "pad", strings.Repeat("x", labelBytes)), time.Unix(at, 0), float64(at*int64(n)+int64(i)))
+		b.Add(labels.FromStrings("__name__", "padded", "id", fmt.Sprint(i), "pad", padding(i)), time.Unix(at, 0), float64(at*int64(n)+int64(i)))
 	}
 	return b
+}
+
+// padding returns labelBytes letters for a series, which compression does not shorten.
+func padding(series int) string {
+	rng := rand.New(rand.NewPCG(uint64(series), 1))
+	letters := make([]byte, labelBytes)
+	for i := range letters {
+		letters[i] = byte('a' + rng.IntN(26))
+	}
+	return string(letters)
 }
 
 // eviction returns the operation of shard.AppendDropOp.

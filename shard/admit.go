@@ -64,6 +64,11 @@ func (r *reader) passSamples() (tooLong bool) {
 			r.Varint()
 		}
 	}
+	return r.passBlobs(c)
+}
+
+// passBlobs skips the histograms and exemplars of a series with the given counts, and reports whether one is too long.
+func (r *reader) passBlobs(counts uint64) (tooLong bool) {
 	pass := func(most int) {
 		for k := r.Uvarint(); k > 0 && !r.Bad; k-- {
 			r.Varint()
@@ -71,10 +76,10 @@ func (r *reader) passSamples() (tooLong bool) {
 			tooLong = len(r.Bytes()) > most || tooLong
 		}
 	}
-	if c&4 != 0 {
+	if counts&4 != 0 {
 		pass(model.MaxHistogram)
 	}
-	if c&2 != 0 {
+	if counts&2 != 0 {
 		pass(8 + model.MaxLabels) // behind the value
 	}
 	return tooLong

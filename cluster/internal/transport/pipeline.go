@@ -202,8 +202,8 @@ func (p *pipeline) send(f *appendFuture) error {
 		if p.capacity.Acquire(p.ctx, int64(size)) != nil {
 			return raft.ErrPipelineShutdown
 		}
-		put := func(dst []byte) []byte { return wire.PutAppendRequest(wire.PutBytes(dst, p.id), part) }
-		p.link.Send(&rpc.Message{Kind: rpc.KindAppend, Group: p.group, Put: put}, nil, func(b []byte, err error) {
+		request := wire.PutAppend(wire.ForMember(p.id), part, wire.ProtocolOf(p.link), &p.trans.compressed)
+		p.link.Start(rpc.KindAppend, p.group, request, func(b []byte, err error) {
 			p.capacity.Release(int64(size))
 			f.addResponse(b, err)
 		})

@@ -95,6 +95,7 @@ type Transport struct {
 	followers        followers
 	fresh            freshness
 	pipelines        pipelines
+	compressed       wire.LastCompressed
 }
 
 // New returns the transport of a replica. Pending requests fail when ctx ends.
@@ -145,7 +146,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	n, size := batchPrefix(args.Entries)
 	args.Entries = args.Entries[:n]
 	began := time.Now()
-	d, err := t.call(target, AppendWait+time.Duration(size/minBytesPerSecond)*time.Second, rpc.KindAppend, wire.PutAppendRequest(wire.ForMember(id), args))
+	request := wire.PutAppend(wire.ForMember(id), args, wire.ProtocolOf(t.host.Peers.Link(string(target))), &t.compressed)
+	d, err := t.call(target, AppendWait+time.Duration(size/minBytesPerSecond)*time.Second, rpc.KindAppend, request)
 	if err != nil {
 		args.Entries = nil // They must not stay in memory during an outage.
 		t.awaitFollower(id, target, args.Term)
@@ -291,7 +293,7 @@ func (t *Transport) Receive(m *rpc.Message, respond func([]byte, error)) {
 
 // receiveAppend handles a request with log entries or a commit index.
 func (t *Transport) receiveAppend(d *wire.Decoder, respond func([]byte, error)) {
-	req := d.AppendRequest()
+	req := d.Append()
 	if err := d.End(); err != nil {
 		respond(nil, err)
 		return
@@ -340,6 +342,7 @@ func forwardResponse(ctx context.Context, answers <-chan raft.RPCResponse, respo
 	var b []byte
 	switch r := a.Response.(type) {
 	case *raft.AppendEntriesResponse:
+		r.RPCHeader = raft.RPCHeader{} // The leader ignores it, and it would be most of the response.
 		b = wire.PutAppendResponse(nil, r)
 	case *raft.RequestVoteResponse:
 		b = wire.PutGranted(nil, &r.RPCHeader, r.Term, r.Granted)

@@ -22,10 +22,13 @@ func PutBool(dst []byte, b bool) []byte {
 }
 
 // Decoder reads a message. After the first error, every method returns a zero value.
-type Decoder struct{ varint.Reader }
+type Decoder struct {
+	varint.Reader
+	decompressed int // bytes so far
+}
 
 // Decode returns a decoder for a message. Decoded byte slices alias b.
-func Decode(b []byte) *Decoder { return &Decoder{varint.Reader{B: b}} }
+func Decode(b []byte) *Decoder { return &Decoder{Reader: varint.Reader{B: b}} }
 
 // Count decodes a uvarint that is a non-negative int on every platform.
 func (d *Decoder) Count() int {
@@ -38,6 +41,9 @@ func (d *Decoder) Count() int {
 }
 
 func (d *Decoder) Bool() bool { return d.Byte() != 0 }
+
+// optionalFlag decodes a flag at the end of a message, which earlier versions omit.
+func (d *Decoder) optionalFlag() bool { return len(d.B) > 0 && d.Bool() }
 
 // End returns rpc.ErrMessage if the message was malformed or has unread bytes.
 func (d *Decoder) End() error {

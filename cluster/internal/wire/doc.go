@@ -4,5 +4,5 @@
 // A function PutX appends the encoding of X to a buffer, and the method X of [Decoder] reads it. Encodings and
 // error texts are part of the protocol: older releases must still understand them.
 //
-// The package performs no I/O and has no state. A Decoder is not safe for concurrent use.
+// The package performs no I/O and has no global state. A Decoder is not safe for concurrent use.
 package wire

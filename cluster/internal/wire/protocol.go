@@ -8,6 +8,9 @@ const ProtocolVersion = 4
 // IrregularVersion is the first version of the protocol that can report irregular series in response to rpc.KindWrites.
 const IrregularVersion = 4
 
+// CompressionVersion is the first version of the protocol whose nodes accept compressed log entries and forwarded operations.
+const CompressionVersion = 4
+
 // PushGroupsVersion is the first version of the protocol whose nodes apply the requests of Pushgateway clients to their groups.
 const PushGroupsVersion = 4
 

@@ -41,6 +41,35 @@ func (d *Decoder) AppendRequest() *raft.AppendEntriesRequest {
 	return r
 }
 
+// PutAppend encodes a request of rpc.KindAppend. It compresses the entries if the receiver supports that. last belongs to
+// the group, and may be nil.
+func PutAppend(dst []byte, r *raft.AppendEntriesRequest, receiver Protocol, last *LastCompressed) []byte {
+	if receiver.Version < CompressionVersion || len(r.Entries) == 0 {
+		return PutAppendRequest(dst, r)
+	}
+
+	c := compressor{last: last}
+	compressed := *r
+	compressed.Entries = make([]*raft.Log, len(r.Entries))
+	for i, e := range r.Entries {
+		compressed.Entries[i] = &raft.Log{Index: e.Index, Term: e.Term, Type: e.Type, Data: c.compress(e.Data)}
+	}
+
+	// The flag is last, so that a node that has just been rolled back rejects the message instead of storing these bytes.
+	return PutBool(PutAppendRequest(dst, &compressed), true)
+}
+
+// Append decodes a request of rpc.KindAppend or rpc.KindAnnounce.
+func (d *Decoder) Append() *raft.AppendEntriesRequest {
+	r := d.AppendRequest()
+	if d.optionalFlag() {
+		for _, e := range r.Entries {
+			e.Data = d.decompress(e.Data)
+		}
+	}
+	return r
+}
+
 func PutAppendResponse(dst []byte, r *raft.AppendEntriesResponse) []byte {
 	dst = PutUvarints(PutHeader(dst, &r.RPCHeader), r.Term, r.LastLog)
 	return PutBool(PutBool(dst, r.Success), r.NoRetryBackoff)

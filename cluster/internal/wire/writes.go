@@ -16,20 +16,24 @@ type Write struct {
 	Op          []byte
 }
 
-// PutWrites encodes a request of rpc.KindWrites. life is the random ID of the sender's process.
+// PutWrites encodes a request of rpc.KindWrites. life is the random ID of the sender's process. It compresses the operations
+// if the receiver supports that.
 func PutWrites(dst []byte, life uint64, writes []Write, receiver Protocol) []byte {
-	size := 2 * binary.MaxVarintLen64
-	for i := range writes {
-		size += len(writes[i].Op) + 5*binary.MaxVarintLen64
-	}
-	dst = PutUvarints(rpc.Room(dst, size), life, uint64(len(writes)))
-	for i := range writes {
-		w := &writes[i]
+	var c compressor
+	isCompressed := receiver.Version >= CompressionVersion
+
+	dst = PutUvarints(dst, life, uint64(len(writes)))
+	for _, w := range writes {
+		if isCompressed {
+			w.Op = c.compress(w.Op)
+		}
+		dst = rpc.Room(dst, len(w.Op)+5*binary.MaxVarintLen64)
 		dst = PutBool(PutUvarints(dst, w.Group, w.Term, w.Number), w.Abbreviated)
 		dst = PutBytes(dst, w.Op)
 	}
+
 	if receiver.Version >= IrregularVersion {
-		dst = PutBool(dst, true)
+		dst = PutBool(PutBool(dst, true), isCompressed)
 	}
 	return dst
 }
@@ -40,7 +44,14 @@ func (d *Decoder) Writes() (life uint64, writes []Write, acceptsIrregular bool) 
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		writes = append(writes, Write{Group: d.Uvarint(), Term: d.Uvarint(), Number: d.Uvarint(), Abbreviated: d.Bool(), Op: d.Bytes()})
 	}
-	return life, writes, len(d.B) > 0 && d.Bool()
+
+	acceptsIrregular = d.optionalFlag()
+	if d.optionalFlag() {
+		for i := range writes {
+			writes[i].Op = d.decompress(writes[i].Op)
+		}
+	}
+	return life, writes, acceptsIrregular
 }
 
 // WriteStatus is what a leader has done with a Write.

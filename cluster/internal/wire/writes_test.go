@@ -17,9 +17,10 @@ func TestWritesFormat(t *testing.T) {
 	require.Equal(t, writes, got)
 	require.False(t, acceptsIrregular)
 
-	encoded = append(encoded, 1)
+	encoded = []byte("\x09\x02" + "\x01\x02\x03\x01\x03\x00op" + "\x04\x00\x00\x00\x02\x00x" + "\x01\x01")
 	require.Equal(t, encoded, PutWrites(nil, 9, writes, Protocol{Version: 4}))
-	_, _, acceptsIrregular = Decode(encoded).Writes()
+	_, got, acceptsIrregular = Decode(encoded).Writes()
+	require.Equal(t, writes, got)
 	require.True(t, acceptsIrregular)
 
 	results := []WriteResult{
