@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // DB is an open database.
@@ -20,7 +21,8 @@ type DB struct {
 	notifier *notifier  // nil without Options.OnAlert
 	failed   chan error // receives a failure of the storage
 
-	timestamps *timestamper
+	timestamps   *timestamper
+	writeBuffers budget.Pool[writeBuffers]
 
 	requestClose func()        // closes closing, and is idempotent
 	closing      chan struct{} // closed by Close, or after a failure

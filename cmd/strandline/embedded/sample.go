@@ -3,7 +3,6 @@ package embedded
 import (
 	"time"
 
-	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 )
 
@@ -44,13 +43,4 @@ func copyLabels(ls labels.Labels, nameLabel string) (name string, others Labels)
 		others[l.Name] = l.Value
 	})
 	return name, others
-}
-
-// seriesLabels returns the labels of a sample, including its metric name.
-func (s *Sample) seriesLabels() labels.Labels {
-	b := labels.NewBuilder(labels.EmptyLabels())
-	for name, value := range s.Labels {
-		b.Set(name, value)
-	}
-	return b.Set(commonmodel.MetricNameLabel, s.Name).Labels()
 }

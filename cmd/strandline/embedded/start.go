@@ -83,6 +83,7 @@ func (db *DB) start(dir string, o *Options) error {
 	db.core.Rules.Catalog.SetConfigured(groups)
 	db.core.SLO.Set(objectives)
 	db.query = db.core.Query.Unrestricted()
+	db.writeBuffers.New = func() *writeBuffers { return &writeBuffers{} }
 	db.timestamps = &timestamper{now: time.Now, storage: storage.Reader()}
 	db.core.ServeInProcess()
 	return nil

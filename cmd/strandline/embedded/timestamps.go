@@ -13,8 +13,9 @@ import (
 
 // pendingSample is a sample of a call of Write.
 type pendingSample struct {
-	series   labels.Labels
-	time     time.Time // zero until it is assigned, unless the caller has set it
+	key      []byte
+	t        int64 // in milliseconds; not valid until it is assigned, unless hasTime is set
+	hasTime  bool  // the caller has set it
 	value    float64
 	collides bool // it would replace another sample, although the caller has not set its time
 }
@@ -28,7 +29,7 @@ type timestamper struct {
 	mu struct {
 		sync.Mutex
 		current int64           // the last result of now, in milliseconds
-		series  map[string]bool // the keys of the series that have a sample at current
+		series  map[uint64]bool // the fingerprints of the series that have a sample at current
 		// repeatsUntil is the highest time from which the clock has been set back, in milliseconds.
 		repeatsUntil int64
 	}
@@ -40,15 +41,15 @@ func (ts *timestamper) assign(ctx context.Context, samples []pendingSample) erro
 
 	for i := range samples {
 		s := &samples[i]
-		if !s.time.IsZero() || s.collides {
+		if s.hasTime || s.collides {
 			continue
 		}
-		s.time = time.UnixMilli(now)
+		s.t = now
 
 		// Only the storage has the samples from before the clock was set back.
 		if isRepeated {
 			var err error
-			if s.collides, err = ts.isStored(ctx, s.series, now); err != nil {
+			if s.collides, err = ts.isStored(ctx, model.KeyLabels(s.key), now); err != nil {
 				return err
 			}
 		}
@@ -69,17 +70,17 @@ func (ts *timestamper) claim(samples []pendingSample) (now int64, isRepeated boo
 	}
 	if now != ts.mu.current || ts.mu.series == nil {
 		ts.mu.current = now
-		ts.mu.series = map[string]bool{}
+		ts.mu.series = map[uint64]bool{}
 	}
 
 	for i := range samples {
 		s := &samples[i]
-		if !s.time.IsZero() && s.time.UnixMilli() != now {
+		if s.hasTime && s.t != now {
 			continue
 		}
-		key := string(model.AppendKey(nil, s.series))
-		s.collides = s.time.IsZero() && ts.mu.series[key]
-		ts.mu.series[key] = true
+		series := model.Fingerprint(s.key)
+		s.collides = !s.hasTime && ts.mu.series[series]
+		ts.mu.series[series] = true
 	}
 	return now, now <= ts.mu.repeatsUntil
 }

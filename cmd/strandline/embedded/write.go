@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -21,31 +22,17 @@ func (db *DB) Write(ctx context.Context, samples ...Sample) error {
 		return err
 	}
 
-	var unnamed error
-	named := make([]pendingSample, 0, len(samples))
-	for _, s := range samples {
-		if s.Name == "" {
-			unnamed = fmt.Errorf("the sample with the labels %v has no Name", s.Labels)
-			continue
-		}
-		named = append(named, pendingSample{series: s.seriesLabels(), time: s.Time, value: s.Value})
-	}
+	w := db.writeBuffers.Get()
+	defer db.writeBuffers.Put(w)
+	defer w.reset()
 
-	if err := db.timestamps.assign(ctx, named); err != nil {
+	unnamed := w.addNamed(samples)
+	if err := db.timestamps.assign(ctx, w.pending); err != nil {
 		return err
 	}
+	collision := w.fillBatch()
 
-	var batch model.Batch
-	var collision error
-	for _, s := range named {
-		if s.collides {
-			collision = collisionError(s.series)
-			continue
-		}
-		batch.Add(s.series, s.time, s.value)
-	}
-
-	result, err := db.core.Appender().Append(ctx, &batch)
+	result, err := db.core.Appender().Append(ctx, &w.batch)
 	if err != nil {
 		return err
 	}
@@ -53,6 +40,51 @@ func (db *DB) Write(ctx context.Context, samples ...Sample) error {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 	return nil
+}
+
+// writeBuffers is the memory of one call of Write.
+type writeBuffers struct {
+	keys    keyEncoder
+	pending []pendingSample
+	batch   model.Batch
+}
+
+// addNamed adds the samples that have a name to w.pending. It returns an error if there are others.
+func (w *writeBuffers) addNamed(samples []Sample) (unnamed error) {
+	w.pending = slices.Grow(w.pending, len(samples))
+	for i := range samples {
+		s := &samples[i]
+		if s.Name == "" {
+			unnamed = fmt.Errorf("the sample with the labels %v has no Name", s.Labels)
+			continue
+		}
+		w.pending = append(w.pending, pendingSample{key: w.keys.encode(s), t: s.Time.UnixMilli(), hasTime: !s.Time.IsZero(), value: s.Value})
+	}
+	return unnamed
+}
+
+// fillBatch adds the pending samples that do not collide to w.batch. It returns an error if there are others.
+func (w *writeBuffers) fillBatch() (collision error) {
+	b := &w.batch
+	for i := range w.pending {
+		s := &w.pending[i]
+		if s.collides {
+			collision = collisionError(model.KeyLabels(s.key))
+			continue
+		}
+
+		b.Series = append(b.Series, model.BatchSeries{Key: s.key, From: len(b.T), To: len(b.T) + 1})
+		b.T = append(b.T, s.t)
+		b.V = append(b.V, s.value)
+	}
+	return collision
+}
+
+func (w *writeBuffers) reset() {
+	w.keys.reset()
+	clear(w.pending)
+	w.pending = w.pending[:0]
+	w.batch.Reset()
 }
 
 func collisionError(series labels.Labels) error {
