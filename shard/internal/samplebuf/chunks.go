@@ -177,6 +177,12 @@ type Finder struct {
 // Around decodes the only chunk that can have a sample at t. The result is valid until the next call, and is
 // empty if all chunks start after t.
 func (c *Finder) Around(d *chunk.Decoder, all Chunks, t int64) (*model.Columns, error) {
+	// A backfill alternates between series, so it must not pay for locating their chunks.
+	if t < all.startOr(t) {
+		c.cols.Reset()
+		return &c.cols, nil
+	}
+
 	if len(c.of) == 0 || len(c.of) != len(all) || &c.of[0] != &all[0] {
 		if err := c.split(all); err != nil {
 			return nil, err

@@ -13,13 +13,16 @@ const maxUnsorted = 32
 type OutOfOrder struct {
 	runs     [][]Sample // oldest first; each is append-only and has strictly increasing timestamps
 	unsorted []Sample   // append-only, in arrival order; newer than all runs
+
+	minT, maxT int64 // of all samples
 }
 
 // Find returns the most recently added sample at t.
 func (o *OutOfOrder) Find(t int64) (Sample, bool) {
-	if o == nil {
+	if o == nil || t < o.minT || t > o.maxT { // as in a backfill in either direction
 		return Sample{}, false
 	}
+
 	for i := len(o.unsorted) - 1; i >= 0; i-- {
 		if o.unsorted[i].T == t {
 			return o.unsorted[i], true
@@ -40,9 +43,31 @@ func (o *OutOfOrder) Find(t int64) (Sample, bool) {
 // Add stores a sample. Each run is at least twice as long as the next one, so each of n samples is copied
 // O(log n) times.
 func (o *OutOfOrder) Add(x Sample) {
-	if o.unsorted = append(o.unsorted, x); len(o.unsorted) < maxUnsorted {
+	if len(o.runs) == 0 {
+		o.runs = [][]Sample{{x}}
+		o.minT = x.T
+		o.maxT = x.T
 		return
 	}
+
+	isNewest := x.T > o.maxT
+	o.minT = min(o.minT, x.T)
+	o.maxT = max(o.maxT, x.T)
+
+	// Only a single run is extended, because a later one could outgrow its predecessor.
+	if isNewest && len(o.runs) == 1 && len(o.unsorted) == 0 {
+		o.runs[0] = append(o.runs[0], x)
+		return
+	}
+
+	o.unsorted = append(o.unsorted, x)
+	if len(o.unsorted) == maxUnsorted {
+		o.mergeUnsorted()
+	}
+}
+
+// mergeUnsorted turns the unsorted samples into a run, and merges it with the runs that are not much longer.
+func (o *OutOfOrder) mergeUnsorted() {
 	run := sortedRun(o.unsorted)
 	o.unsorted = nil
 	for n := len(o.runs); n > 0; n-- {
@@ -109,5 +134,5 @@ func (o *OutOfOrder) Snapshot() *OutOfOrder {
 	if o == nil {
 		return nil
 	}
-	return &OutOfOrder{runs: slices.Clone(o.runs), unsorted: o.unsorted}
+	return &OutOfOrder{runs: slices.Clone(o.runs), unsorted: o.unsorted, minT: o.minT, maxT: o.maxT}
 }

@@ -14,13 +14,20 @@ import (
 
 // TestOutOfOrder compares a buffer and its snapshots with maps.
 func TestOutOfOrder(t *testing.T) {
+	t.Run("ascending", func(t *testing.T) { testOutOfOrder(t, func(i int64) int64 { return 100 + i }) })
+	t.Run("descending", func(t *testing.T) { testOutOfOrder(t, func(i int64) int64 { return 400 - i }) })
+	t.Run("repeated", func(t *testing.T) { testOutOfOrder(t, func(i int64) int64 { return i / 2 }) })
+}
+
+// testOutOfOrder adds samples at the times that first returns, and then at random ones.
+func testOutOfOrder(t *testing.T, first func(i int64) int64) {
 	const span = 500
 	rng, o, latest := rand.New(rand.NewPCG(1, 1)), &OutOfOrder{}, map[int64]Sample{}
 	snapshots := map[*OutOfOrder]map[int64]Sample{nil: {}, o: latest}
 	for i := range int64(3000) {
 		x := Sample{T: rng.Int64N(span), ST: i, V: float64(i)}
-		if i < 200 { // ascending runs are extended in place
-			x.T = i
+		if i < 200 {
+			x.T = first(i)
 		}
 		o.Add(x)
 		if latest[x.T] = x; i%70 == 0 {
