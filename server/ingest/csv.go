@@ -8,12 +8,14 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
+	"github.com/strandline-db/strandline/server/internal/decimal"
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
@@ -37,6 +39,12 @@ var ErrCSVLimit = errors.New("cannot write CSV")
 type CSVEncoder struct {
 	names []string // of the label columns
 	cells []byte   // the label cells of the current series, with the commas around them
+
+	// escaped has recent cells by their text, because escaping is slow and series share most values.
+	escaped map[string][]byte
+	// dayText is the start of the rows of a day, which is counted from 1970.
+	day     int64
+	dayText []byte
 }
 
 // NewCSVEncoder returns an encoder with a column for each label of the given series.
@@ -48,7 +56,7 @@ func NewCSVEncoder(series iter.Seq[labels.Labels]) (*CSVEncoder, error) {
 			return nil, fmt.Errorf("%w: the series have more than %d different label names; select fewer series", ErrCSVLimit, maxCSVColumns-3)
 		}
 	}
-	return &CSVEncoder{names: append([]string{metricName}, slices.Sorted(maps.Keys(names))...)}, nil
+	return &CSVEncoder{names: append([]string{metricName}, slices.Sorted(maps.Keys(names))...), escaped: map[string][]byte{}}, nil
 }
 
 // AppendHeader appends the start of the file.
@@ -62,15 +70,63 @@ func (e *CSVEncoder) AppendHeader(b []byte) []byte {
 
 // SetSeries sets the labels of the following rows. The series must be one of those given to NewCSVEncoder.
 func (e *CSVEncoder) SetSeries(ls labels.Labels) {
-	values := ls.Map()
 	e.cells = append(e.cells[:0], ',')
-	for _, name := range e.names {
-		e.cells = append(textfile.AppendCell(e.cells, values[name]), ',')
+	e.addCell(ls.Get(metricName))
+
+	// The labels are in the order of the other columns.
+	columns := e.names[1:]
+	ls.Range(func(l labels.Label) {
+		for ; len(columns) > 0 && columns[0] < l.Name; columns = columns[1:] {
+			e.addCell("")
+		}
+		if len(columns) > 0 && columns[0] == l.Name {
+			e.addCell(l.Value)
+			columns = columns[1:]
+		}
+	})
+	for range columns {
+		e.addCell("")
 	}
 }
 
+func (e *CSVEncoder) addCell(text string) {
+	const maxCells, maxCellBytes = 1024, 128 // of e.escaped
+
+	cell, known := e.escaped[text]
+	if !known {
+		cell = textfile.AppendCell(nil, text)
+	}
+	if !known && len(cell) <= maxCellBytes {
+		if len(e.escaped) == maxCells {
+			clear(e.escaped)
+		}
+		e.escaped[strings.Clone(text)] = cell
+	}
+
+	e.cells = append(e.cells, cell...)
+	e.cells = append(e.cells, ',')
+}
+
+// appendRowStart appends a time such as 2006-01-02T15:04:05.000Z, and the labels.
 func (e *CSVEncoder) appendRowStart(b []byte, t int64) []byte {
-	return append(time.UnixMilli(t).UTC().AppendFormat(b, "2006-01-02T15:04:05.000Z07:00"), e.cells...)
+	const msPerDay = 24 * 60 * 60 * 1000
+
+	day, ms := t/msPerDay, t%msPerDay
+	if ms < 0 {
+		day--
+		ms += msPerDay
+	}
+	if day != e.day || e.dayText == nil {
+		e.day = day
+		e.dayText = time.UnixMilli(t).UTC().AppendFormat(e.dayText[:0], "2006-01-02T")
+	}
+
+	digit := func(n int64) byte { return '0' + byte(n%10) }
+	hours, minutes, seconds := ms/3_600_000, ms/60_000%60, ms/1000%60
+	b = append(b, e.dayText...)
+	b = append(b, digit(hours/10), digit(hours), ':', digit(minutes/10), digit(minutes), ':', digit(seconds/10), digit(seconds))
+	b = append(b, '.', digit(ms/100), digit(ms/10), digit(ms), 'Z')
+	return append(b, e.cells...)
 }
 
 // AppendFloat appends a row with the shortest decimal that is read back as v. t is in milliseconds.
@@ -83,7 +139,7 @@ func (e *CSVEncoder) AppendFloat(b []byte, t int64, v float64) []byte {
 	case size >= 1e21 || size != 0 && size < 1e-6:
 		b = strconv.AppendFloat(e.appendRowStart(b, t), v, 'e', -1, 64)
 	default:
-		b = strconv.AppendFloat(e.appendRowStart(b, t), v, 'f', -1, 64)
+		b = decimal.AppendFixed(e.appendRowStart(b, t), v)
 	}
 	return append(b, "\r\n"...)
 }
