@@ -7,6 +7,7 @@ import (
 	"github.com/golang/snappy"
 	"github.com/klauspost/compress/s2"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 )
 
 // usual is what an agent sends: 2,000 series of 8 labels, one sample each.
@@ -57,6 +58,32 @@ func BenchmarkSnappy(b *testing.B) {
 				}
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*2000), "ns/sample")
+		})
+	}
+}
+
+// BenchmarkText measures requests of 1,000 samples without the storage.
+func BenchmarkText(b *testing.B) {
+	const (
+		exposed = `http_requests_total{job="api",instance="10.0.0.%d:9090",method="GET",path="/api/v1/query",status="200"} 1234.5`
+		tagged  = `http,job=api,instance=10.0.0.%d:9090,method=GET,path=/api/v1/query,status=200 `
+		object  = `{"metric":{"__name__":"http_requests_total","job":"api","instance":"10.0.0.%d:9090","method":"GET","path":"/api/v1/query","status":"200"}`
+	)
+	for _, c := range []struct{ name, uri, body string }{
+		{"prometheus", "/api/v1/import", numbered(1000, exposed+" 1700000000000\n")},
+		{"push", "/metrics/job/j", numbered(1000, exposed+"\n")},
+		{"influx", "/write?db=t", numbered(1000, tagged+"value=1234.5 1700000000000000000\n")},
+		{"fields", "/write?db=t", numbered(200, tagged+"a=1234.5,b=2i,c=0.25,d=40000i,e=5 1700000000000000000\n")},
+		{"json", "/api/v1/import", numbered(1000, object+`,"values":[1234.5],"timestamps":[1700000000000]}`+"\n")},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			h, err := New(discardingStore{}, nil)
+			require.NoError(b, err)
+			b.ReportAllocs()
+			for b.Loop() {
+				code, text := send(h, c.uri, c.body)
+				require.Less(b, code, 300, text)
+			}
 		})
 	}
 }

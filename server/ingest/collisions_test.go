@@ -75,22 +75,3 @@ type discardingStore struct{}
 func (discardingStore) Append(_ context.Context, b *model.Batch) (model.AppendResult, error) {
 	return model.AppendResult{Samples: len(b.T)}, nil
 }
-
-// BenchmarkTextChecks measures requests of 5,000 series in the formats that are checked per sample.
-func BenchmarkTextChecks(b *testing.B) {
-	for name, c := range map[string]struct{ uri, body string }{
-		"influx": {"/write?db=t", numbered(1000, "cpu,host=h%d,dc=eu a=1,b=2,c=3,d=4,e=5 1700000000000000000\n")},
-		"push":   {"/metrics/job/j", numbered(5000, `m{host="h%d",dc="eu"} 1`+"\n")},
-		"json":   {"/api/v1/import", numbered(5000, `{"metric":{"__name__":"m","host":"h%d"},"values":[1],"timestamps":[1]}`+"\n")},
-	} {
-		b.Run(name, func(b *testing.B) {
-			h, err := New(discardingStore{}, nil)
-			require.NoError(b, err)
-			b.ReportAllocs()
-			for b.Loop() {
-				code, text := send(h, c.uri, c.body)
-				require.Less(b, code, 300, text)
-			}
-		})
-	}
-}

@@ -43,16 +43,19 @@ func (c *cursor) atEnd() bool { return c.at >= len(c.text) }
 func (c *cursor) rest() string { return c.text[c.at:] }
 
 // peek returns the next byte, or 0 at the end.
-func (c *cursor) peek() byte {
-	if c.at < len(c.text) {
-		return c.text[c.at]
+func (c *cursor) peek() byte { return byteAt(c.text, c.at) }
+
+// byteAt returns text[i], or 0 at the end.
+func byteAt(text string, i int) byte {
+	if uint(i) < uint(len(text)) {
+		return text[i]
 	}
 	return 0
 }
 
 // skip consumes a byte if it is the next one.
 func (c *cursor) skip(b byte) bool {
-	if c.at < len(c.text) && c.text[c.at] == b {
+	if uint(c.at) < uint(len(c.text)) && c.text[c.at] == b {
 		c.at++
 		return true
 	}
@@ -76,7 +79,7 @@ const (
 // wordAt returns the eight bytes from text[i] on, with zeros after the end of the text.
 func wordAt(text string, i int) uint64 {
 	if i+8 <= len(text) {
-		return binary.LittleEndian.Uint64(model.KeyBytes(text)[i:])
+		return binary.LittleEndian.Uint64(model.KeyBytes(text)[i : i+8])
 	}
 
 	var w uint64
@@ -95,15 +98,34 @@ func equalTo(w uint64, b byte) uint64 { return below(w^uint64(b)*eachByte, 1) }
 // firstIn returns the position of the first byte of a mask that is not empty.
 func firstIn(mask uint64) int { return bits.TrailingZeros64(mask) / 8 }
 
-// endOfLiteral returns the position of the first quote, backslash or control character from text[i] on, or the length of
-// the text. i must not exceed that length.
-func endOfLiteral(text string, i int) int {
-	for ; ; i += 8 {
+// endOfString returns the position of the quote that closes the one at text[start], or the length of the text. A backslash
+// escapes any byte but a line feed. isLiteral is false if the string has a backslash or a control character.
+func endOfString(text string, start int) (end int, isLiteral bool) {
+	isLiteral = true
+	for i := start + 1; i < len(text); {
 		w := wordAt(text, i)
-		if mask := (equalTo(w, '"') | equalTo(w, '\\') | below(w, ' ')) &^ w & highBits; mask != 0 {
-			return i + firstIn(mask)
+		mask := (equalTo(w, '"') | equalTo(w, '\\') | below(w, ' ')) &^ w & highBits
+		if mask == 0 {
+			i += 8
+			continue
+		}
+
+		i += firstIn(mask)
+		c := byteAt(text, i)
+		if c == '"' {
+			return i, isLiteral
+		}
+
+		isLiteral = false
+		i++
+		if c == '\\' {
+			if byteAt(text, i) == '\n' {
+				break
+			}
+			i++
 		}
 	}
+	return len(text), false
 }
 
 func isDigit(c byte) bool { return c-'0' <= 9 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
@@ -49,6 +50,7 @@ type decoder struct {
 	histograms histogramBuffers
 
 	// These are for texts, and have bounded sizes.
+	file   textfile.Buffers
 	input  []byte // see recordReader
 	ranges rangeTable
 

@@ -97,23 +97,34 @@ func (r *Request) gunzipDeclared(body []byte, reserved *int64) ([]byte, error) {
 		return nil, err
 	}
 	plain := r.allocateBody(int(size))
-	if !gunzipExactly(plain, body) {
+
+	z := r.h.gunzippers.Get()
+	defer r.h.gunzippers.Put(z)
+	if !z.readExactly(plain, body) {
 		return nil, nil
 	}
 	r.budget.decoded = size
 	return plain, nil
 }
 
-// gunzipExactly decompresses body into plain, and reports whether it is valid and has exactly that size.
-func gunzipExactly(plain, body []byte) bool {
-	z, err := gzip.NewReader(bytes.NewReader(body))
-	if err != nil {
+// gunzipper is pooled, because creating its tables takes longer than decompressing a small body.
+type gunzipper struct {
+	body bytes.Reader
+	gzip gzip.Reader
+}
+
+// readExactly decompresses body into plain, and reports whether it is valid and has exactly that size.
+func (z *gunzipper) readExactly(plain, body []byte) bool {
+	z.body.Reset(body)
+	defer z.body.Reset(nil) // The pool must not keep the body alive.
+
+	if err := z.gzip.Reset(&z.body); err != nil {
 		return false
 	}
-	if _, err := io.ReadFull(z, plain); err != nil {
+	if _, err := io.ReadFull(&z.gzip, plain); err != nil {
 		return false
 	}
-	_, err = io.ReadFull(z, make([]byte, 1))
+	_, err := io.ReadFull(&z.gzip, make([]byte, 1))
 	return errors.Is(err, io.EOF)
 }
 
@@ -134,14 +145,14 @@ func errDecodedSize(limit int64) error {
 }
 
 // openText returns a reader of the text in body, which may be compressed with gzip or zstd.
-func (r *Request) openText(body []byte) (io.Reader, error) {
+func (r *Request) openText(body []byte, buffers *textfile.Buffers) (io.Reader, error) {
 	if textfile.IsPlain(body) {
 		return &textReader{r: bytes.NewReader(body), budget: &r.budget}, nil
 	}
 	if err := r.reserveZstdWindow(body); err != nil {
 		return nil, err
 	}
-	plain, err := textfile.NewReader(bytes.NewReader(body))
+	plain, err := buffers.NewReader(bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}

@@ -69,10 +69,14 @@ func (s *expositionScanner) scan(line string) error {
 func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
 // skipOptionalBlanks skips the spaces and tabs that the Prometheus text format allows between any two tokens.
-func (s *expositionScanner) skipOptionalBlanks() {
-	for isBlank(s.peek()) && !s.open {
-		s.at++
+func (s *expositionScanner) skipOptionalBlanks() { s.at = s.afterBlanks(s.text, s.at) }
+
+// afterBlanks returns the position to which skipOptionalBlanks would move from text[i].
+func (s *expositionScanner) afterBlanks(text string, i int) int {
+	for i < len(text) && text[i] <= ' ' && isBlank(text[i]) && !s.open {
+		i++
 	}
+	return i
 }
 
 // skipSeparator skips the spaces that must precede a word of a comment, and reports whether there are any.
@@ -94,6 +98,11 @@ func (s *expositionScanner) expected(what string) error {
 	return fmt.Errorf("expected %s, got %.50q in %.300q", what, s.rest(), s.text)
 }
 
+func (s *expositionScanner) expectedAt(position int, what string) error {
+	s.at = position
+	return s.expected(what)
+}
+
 // scanComment scans the rest of a line after its #.
 func (s *expositionScanner) scanComment() error {
 	if strings.IndexByte(s.text, '\r') >= 0 {
@@ -110,10 +119,12 @@ func (s *expositionScanner) scanComment() error {
 	}
 
 	if s.peek() == '"' {
-		var err error
-		if s.family, _, err = s.rawString(); err != nil {
+		_, next, err := s.stringAt(s.text, s.at)
+		if err != nil {
 			return err
 		}
+		s.family = s.text[s.at+1 : next-1] // Like Prometheus, it keeps the escape sequences.
+		s.at = next
 	} else if s.family = s.metricName(); s.family == "" {
 		return s.expected("a metric name")
 	}
@@ -201,37 +212,22 @@ func (s *expositionScanner) metricName() string {
 	return s.take(s.at + openmetrics.MetricNameSize(s.rest()))
 }
 
-// rawString consumes a string whose opening quote is next, and returns the text between the quotes.
-func (s *expositionScanner) rawString() (raw string, hasEscapes bool, _ error) {
-	text, start := s.text, s.at+1
-	for i := start; i < len(text); i++ {
-		i = endOfLiteral(text, i)
-		if i == len(text) {
-			break
-		}
-
-		if text[i] == '"' {
-			s.at = i + 1
-			return text[start:i], hasEscapes, nil
-		}
-		if text[i] == '\\' {
-			hasEscapes = true
-			i++
-			if i < len(text) && text[i] == '\n' {
-				break
-			}
-		}
+// stringAt returns the contents of the string that starts at text[start], and the position after it.
+func (s *expositionScanner) stringAt(text string, start int) (contents string, next int, _ error) {
+	if byteAt(text, start) != '"' {
+		return "", 0, s.expectedAt(start, "a label value in quotes")
 	}
-	return "", false, fmt.Errorf("%w in %.300q", errUnclosedQuote, text)
-}
 
-// quoted is like rawString, but resolves the escape sequences.
-func (s *expositionScanner) quoted() (string, error) {
-	raw, hasEscapes, err := s.rawString()
-	if hasEscapes {
-		return s.unescape(raw), nil
+	end, isLiteral := endOfString(text, start)
+	if end == len(text) {
+		return "", 0, fmt.Errorf("%w in %.300q", errUnclosedQuote, text)
 	}
-	return raw, err
+
+	contents = text[start+1 : end]
+	if !isLiteral {
+		contents = s.unescape(contents)
+	}
+	return contents, end + 1, nil
 }
 
 func (s *expositionScanner) unescape(raw string) string {
@@ -265,67 +261,56 @@ func (s *expositionScanner) scanSeries() error {
 // scanLabels scans the labels after an opening brace. If needsName is set, one of them must be only a quoted string, which
 // becomes the value of the first label.
 func (s *expositionScanner) scanLabels(needsName bool) error {
-	isUTF8 := utf8.ValidString(s.rest())
-	for s.skipOptionalBlanks(); !s.skip('}'); s.skipOptionalBlanks() {
-		name, isQuoted, err := s.labelName()
-		if err != nil {
-			return err
-		}
-
-		s.skipOptionalBlanks()
-		switch next := s.peek(); {
-		case next == '=':
-			s.at++
-			if err := s.scanLabelValue(name, isUTF8); err != nil {
+	// This loop handles most bytes of a text, so it keeps the position in a variable.
+	text, i := s.text, s.at
+	isUTF8 := utf8.ValidString(text[i:])
+	for i = s.afterBlanks(text, i); byteAt(text, i) != '}'; i = s.afterBlanks(text, i) {
+		var name, value string
+		var err error
+		isQuoted := byteAt(text, i) == '"'
+		if isQuoted {
+			name, i, err = s.stringAt(text, i)
+			if err != nil {
 				return err
 			}
+		} else {
+			name = text[i : i+openmetrics.LabelNameSize(text[i:])]
+			if name == "" {
+				return s.expectedAt(i, "a label name")
+			}
+			i += len(name)
+		}
+
+		i = s.afterBlanks(text, i)
+		switch next := byteAt(text, i); {
+		case next == '=':
+			value, i, err = s.stringAt(text, s.afterBlanks(text, i+1))
+			if err != nil {
+				return err
+			}
+			if !isUTF8 && !utf8.ValidString(value) {
+				return errors.New("a label value is not valid UTF-8")
+			}
+			s.addLabel(name, value)
 		case isQuoted && needsName && (next == ',' || next == '}'):
 			s.labels[0].Value = name
 			needsName = false
 		default:
-			return s.expected("= after a label name")
+			return s.expectedAt(i, "= after a label name")
 		}
 
-		s.skipOptionalBlanks()
-		if !s.skip(',') && s.open && s.peek() != '}' {
-			return s.expected("a comma or a closing brace")
+		i = s.afterBlanks(text, i)
+		if next := byteAt(text, i); next == ',' {
+			i++
+		} else if s.open && next != '}' {
+			return s.expectedAt(i, "a comma or a closing brace")
 		}
 	}
 
 	if needsName {
-		return fmt.Errorf("the metric name is missing in %.300q", s.text)
+		return fmt.Errorf("the metric name is missing in %.300q", text)
 	}
-	return nil
-}
-
-func (s *expositionScanner) labelName() (name string, isQuoted bool, err error) {
-	if s.peek() == '"' {
-		name, err = s.quoted()
-		return name, true, err
-	}
-
-	name = s.take(s.at + openmetrics.LabelNameSize(s.rest()))
-	if name == "" {
-		return "", false, s.expected("a label name")
-	}
-	return name, false, nil
-}
-
-// scanLabelValue adds a label. isUTF8 means that the line is known to be valid UTF-8.
-func (s *expositionScanner) scanLabelValue(name string, isUTF8 bool) error {
-	s.skipOptionalBlanks()
-	if s.peek() != '"' {
-		return s.expected("a label value in quotes")
-	}
-
-	value, err := s.quoted()
-	if err != nil {
-		return err
-	}
-	if !isUTF8 && !utf8.ValidString(value) {
-		return errors.New("a label value is not valid UTF-8")
-	}
-	s.addLabel(name, value)
+	s.at = i + 1
 	return nil
 }
 

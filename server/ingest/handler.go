@@ -71,6 +71,7 @@ type Handler struct {
 	relabeler  *relabeler.Relabeler
 	dropper    *relabeler.Relabeler // has only the drops; see WithDrops
 	decoders   readbudget.Pool[decoder]
+	gunzippers readbudget.Pool[gunzipper]
 	bodies     bodypool.Pool // decompressed
 	admission  *admission
 	watcher    *socket.Watcher // of the connections of running requests
@@ -135,6 +136,7 @@ func New(a Appender, o *Options) (*Handler, error) {
 	h.admission = newAdmission(&h.o, h.metrics.inFlight)
 	h.failures = rejectlog.New(h.o.Logger)
 	h.decoders.New = func() *decoder { return &decoder{seen: map[metaRef]struct{}{}} }
+	h.gunzippers.New = func() *gunzipper { return &gunzipper{} }
 	return h, nil
 }
 
@@ -397,5 +399,6 @@ func (h *Handler) release(d *decoder) {
 		return
 	}
 	d.reset(0)
+	d.file.Release()
 	h.decoders.Put(d)
 }

@@ -76,6 +76,8 @@ type lineParser struct {
 	ms          int64
 	nanoseconds int64 // valid if precise
 	precise     bool
+	sentTime    int64 // from which these were converted; valid if hasTime
+	hasTime     bool
 }
 
 type field struct {
@@ -175,6 +177,12 @@ func (p *lineParser) readTime() error {
 		return nil
 	}
 
+	// Consecutive points mostly have the same time, and the conversion divides several times.
+	if p.hasTime && n == p.sentTime {
+		return nil
+	}
+	p.hasTime = false
+
 	unit := p.unit
 	if unit == autoPrecision {
 		unit = time.Second
@@ -187,11 +195,14 @@ func (p *lineParser) readTime() error {
 	}
 	p.nanoseconds = n * int64(unit)
 	p.precise = unit < time.Millisecond
+	p.sentTime = n
+	p.hasTime = true
 	return nil
 }
 
 // assignTime gives a point without a timestamp the time of its request. Like InfluxDB, it assumes the precision of the request.
 func (p *lineParser) assignTime() {
+	p.hasTime = false
 	p.ms = p.defaultTS
 	p.precise = p.check != nil && p.check.arrival != 0 && p.unit < time.Millisecond
 	if p.precise {
@@ -233,5 +244,7 @@ func (p *lineParser) checkSample() error {
 	if p.check == nil {
 		return nil
 	}
-	return p.check.add(influxSample{key: p.out.key.bytes, ms: p.ms, nanoseconds: p.nanoseconds, precise: p.precise})
+
+	series := p.out.d.batch.Series
+	return p.check.add(influxSample{key: series[len(series)-1].Key, ms: p.ms, nanoseconds: p.nanoseconds, precise: p.precise})
 }

@@ -18,9 +18,12 @@ var (
 		"set influx-bucket-label to true to separate buckets, or to false to merge them, and write each retention policy to its own database")
 )
 
+// pendingSamples is the number of samples that a pointCheck records at a time.
+const pendingSamples = 32
+
 // influxSample is one field of an InfluxDB point.
 type influxSample struct {
-	key         []byte
+	key         []byte // in the batch
 	ms          int64
 	nanoseconds int64 // valid if precise; see pointCheck.arrival for a point without a timestamp
 	precise     bool  // the timestamp is finer than milliseconds
@@ -37,6 +40,12 @@ type pointCheck struct {
 	// arrival stands for the time in nanoseconds that InfluxDB would give the points without a timestamp, which differs
 	// between requests. It is 0 if the same points can be processed again, as from a queue.
 	arrival int64
+
+	// The first pending samples are not recorded yet, because several at a time take less time than each alone.
+	pending      int
+	ids          [pendingSamples]SampleID
+	fingerprints [pendingSamples]uint64
+	keys         [pendingSamples][]byte
 
 	overwritten int
 	example     string // a series with an overwritten sample
@@ -63,7 +72,7 @@ func newPointCheck(r *Request, o *TextOptions, naming InfluxNaming) *pointCheck 
 	return c
 }
 
-// add records a sample. If it fails, the sample must not be stored.
+// add adds a sample. If it fails, the sample must not be stored. The caller must call recordPending before it stores the batch.
 func (c *pointCheck) add(s influxSample) error {
 	if !s.precise && !c.sharesSeries {
 		return nil
@@ -76,19 +85,38 @@ func (c *pointCheck) add(s influxSample) error {
 	if c.sharesSeries && !c.r.h.buckets.claim(SampleID{series: id.series}, c.bucket) {
 		return fmt.Errorf("%w (series %s)", errSharedBuckets, keyText(s.key))
 	}
-	if s.precise {
-		return c.countOverwrite(id, s)
+	if !s.precise {
+		return nil
+	}
+
+	c.ids[c.pending] = id
+	c.fingerprints[c.pending] = uint64(s.nanoseconds)
+	c.keys[c.pending] = s.key
+	c.pending++
+	if c.pending < pendingSamples {
+		return nil
+	}
+	return c.recordPending()
+}
+
+// recordPending counts the samples that the pending ones replace, if those had other exact timestamps.
+func (c *pointCheck) recordPending() error {
+	n := c.pending
+	if n == 0 {
+		return nil
+	}
+
+	c.pending = 0
+	for _, x := range c.r.h.overwrites.record(c.ids[:n], c.fingerprints[:n]) {
+		if err := c.countOverwrite(x); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// countOverwrite counts the sample that s replaces, if that had another exact timestamp.
-func (c *pointCheck) countOverwrite(id SampleID, s influxSample) error {
-	fingerprint := uint64(s.nanoseconds)
-	previous, replaces := c.r.h.overwrites.replace(id, fingerprint)
-	if !replaces {
-		return nil
-	}
+func (c *pointCheck) countOverwrite(x overwrite) error {
+	id, fingerprint := c.ids[x.index], c.fingerprints[x.index]
 
 	// A retry first displaces the last point of the earlier attempt, and then restores it. That point is not lost.
 	first, known := c.displaced[id]
@@ -98,12 +126,12 @@ func (c *pointCheck) countOverwrite(id SampleID, s influxSample) error {
 	}
 
 	if c.overwritten == 0 {
-		c.example = keyText(s.key)
+		c.example = keyText(c.keys[x.index])
 		c.displaced = map[SampleID]uint64{}
 	}
 	c.overwritten++
 	if !known && len(c.displaced) < recentSamples {
-		c.displaced[id] = previous
+		c.displaced[id] = x.previous
 	}
 	return c.r.budget.grow(&c.reserved, collisionBytes*int64(len(c.displaced)&^255))
 }

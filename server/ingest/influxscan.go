@@ -231,7 +231,8 @@ func (s *pointScanner) skipString(name string) (string, error) {
 	s.at++
 	isUTF8 := true
 	for {
-		isUTF8 = utf8.ValidString(s.take(s.endOfString())) && isUTF8
+		end, _ := endOfString(s.text, s.at-1) // In a later line, the string starts before the first byte.
+		isUTF8 = utf8.ValidString(s.take(end)) && isUTF8
 		if s.skip('"') {
 			break
 		}
@@ -252,20 +253,6 @@ func (s *pointScanner) skipString(name string) (string, error) {
 		return "", s.expected("a comma or a space after a string")
 	}
 	return name, nil
-}
-
-// endOfString returns the position of the next quote that is not escaped, or the length of the line.
-func (s *pointScanner) endOfString() int {
-	for i := s.at; i < len(s.text); i++ {
-		i = endOfLiteral(s.text, i)
-		if i == len(s.text) || s.text[i] == '"' {
-			return i
-		}
-		if s.text[i] == '\\' {
-			i++
-		}
-	}
-	return len(s.text)
 }
 
 // timestamp consumes the rest of a point after its fields.

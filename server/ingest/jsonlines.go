@@ -209,6 +209,13 @@ func parseJSONLines(r io.Reader, limit int, out *textBatch) error {
 // quotes a label name, a label value or a histogram, and a brace or null an exemplar or its labels.
 func lineMemory(text []byte) int64 {
 	const perComma, perQuote, perBrace, perNull = 10, 24, 160, 48
+
+	// Like the records that a recordReader does not charge for, a short line needs little memory. Counting would take long.
+	const shortLine = 512
+	if len(text) <= shortLine {
+		return 0
+	}
+
 	count := func(s string) int64 { return int64(bytes.Count(text, []byte(s))) }
 	return max(int64(len(text)), perComma*count(",")+perQuote*count(`"`)+perBrace*count("{")+perNull*count("null"))
 }

@@ -42,7 +42,7 @@ func (s *jsonScanner) scan(text string) error {
 	s.nullTimestamp = false
 	s.unknownField = nil
 
-	err := s.object("place of a series object", s.field)
+	err := s.fields()
 	s.skipSpace()
 	switch {
 	case err != nil:
@@ -62,15 +62,26 @@ func (s *jsonScanner) scan(text string) error {
 	return nil
 }
 
+func (s *jsonScanner) fields() error {
+	more, err := s.open('{', '}', "place of a series object")
+	for ; more; more, err = s.advance('}') {
+		name, err := s.key()
+		if err != nil {
+			return err
+		}
+		if err := s.field(name); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
 // field decodes the value of a field of the line. As in encoding/json, the case of its name does not matter.
 func (s *jsonScanner) field(name string) (err error) {
 	l := &s.line
-	switch strings.ToLower(name) {
+	switch name {
 	case "metric":
-		if s.peek() == 'n' { // null removes the labels of an earlier field with this name.
-			s.labels = s.labels[:0]
-		}
-		return s.object(name, s.label)
+		return s.metric()
 	case "values":
 		l.Values, err = s.values(l.Values[:0])
 	case "timestamps":
@@ -79,9 +90,9 @@ func (s *jsonScanner) field(name string) (err error) {
 	case "start_timestamps":
 		l.Starts, _, err = s.integers(l.Starts[:0], name)
 	case "temporality":
-		return s.optionalString(&l.Temporality, name, "")
+		return s.optionalString(&l.Temporality, name)
 	case "sample_temporality":
-		return s.optionalString(&l.SampleTemporality, name, "")
+		return s.optionalString(&l.SampleTemporality, name)
 	case "histograms":
 		l.Histograms, err = decodeField(s, name, l.Histograms)
 	case "exemplars":
@@ -89,6 +100,9 @@ func (s *jsonScanner) field(name string) (err error) {
 	case "downsampled":
 		l.Downsampled, err = decodeField(s, name, l.Downsampled)
 	default:
+		if lower := strings.ToLower(name); lower != name {
+			return s.field(lower)
+		}
 		if s.unknownField == nil {
 			s.unknownField = fmt.Errorf("unknown field %.100q", name)
 		}
@@ -97,10 +111,30 @@ func (s *jsonScanner) field(name string) (err error) {
 	return err
 }
 
-func (s *jsonScanner) label(name string) error {
-	var value string
-	err := s.optionalString(&value, "metric.", name)
-	s.addLabel(name, value)
+// metric decodes the labels.
+func (s *jsonScanner) metric() error {
+	if s.peek() == 'n' { // null removes the labels of an earlier field with this name.
+		s.labels = s.labels[:0]
+	}
+
+	more, err := s.open('{', '}', "metric")
+	for ; more; more, err = s.advance('}') {
+		name, err := s.key()
+		if err != nil {
+			return err
+		}
+
+		var value string
+		if s.peek() == '"' {
+			value, err = s.string()
+		} else if !s.skipNull() {
+			err = s.typeError("metric." + name)
+		}
+		if err != nil {
+			return err
+		}
+		s.addLabel(name, value)
+	}
 	return err
 }
 
@@ -126,7 +160,7 @@ func (s *jsonScanner) skipValue() string {
 	for depth := 0; end < len(s.text); end++ {
 		switch s.text[end] {
 		case '"':
-			end, _ = s.endOfString(end)
+			end, _ = endOfString(s.text, end)
 		case '{', '[':
 			depth++
 		case '}', ']':
@@ -144,10 +178,12 @@ func (s *jsonScanner) skipValue() string {
 }
 
 func (s *jsonScanner) skipSpace() {
-	for c := s.peek(); c <= ' ' && (c == ' ' || c == '\t' || c == '\r' || c == '\n'); c = s.peek() {
+	for c := s.peek(); c <= ' ' && isJSONSpace(c); c = s.peek() {
 		s.at++
 	}
 }
+
+func isJSONSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
 func (s *jsonScanner) skipNull() bool {
 	isNull := strings.HasPrefix(s.rest(), "null")
@@ -202,59 +238,42 @@ func (s *jsonScanner) advance(closing byte) (hasElement bool, _ error) {
 	return false, s.syntaxError()
 }
 
-// object calls member with each name of an object, when the cursor is at its value.
-func (s *jsonScanner) object(path string, member func(name string) error) error {
-	more, err := s.open('{', '}', path)
-	for ; more; more, err = s.advance('}') {
-		if s.peek() != '"' {
-			return s.syntaxError()
-		}
-		name, err := s.string()
-		if err != nil {
-			return err
-		}
-
-		s.skipSpace()
-		if !s.skip(':') {
-			return s.syntaxError()
-		}
-		s.skipSpace()
-		if err := member(name); err != nil {
-			return err
-		}
+// key consumes the name of a member of an object, and moves to its value.
+func (s *jsonScanner) key() (string, error) {
+	if s.peek() != '"' {
+		return "", s.syntaxError()
 	}
-	return err
-}
-
-// endOfString returns the position of the quote that closes the one at start, or the length of the line. isLiteral is false if
-// the string has an escape sequence or a control character.
-func (s *jsonScanner) endOfString(start int) (end int, isLiteral bool) {
-	text := s.text
-	isLiteral = true
-	for i := start + 1; i < len(text); i++ {
-		i = endOfLiteral(text, i)
-		if i == len(text) || text[i] == '"' {
-			return i, isLiteral
-		}
-
-		isLiteral = false
-		if text[i] == '\\' {
-			i++
-		}
+	name, err := s.string()
+	if err != nil {
+		return "", err
 	}
-	return len(text), false
+
+	s.skipSpace()
+	if !s.skip(':') {
+		return "", s.syntaxError()
+	}
+	s.skipSpace()
+	return name, nil
 }
 
 // string consumes a string whose opening quote is next.
 func (s *jsonScanner) string() (string, error) {
+	text, start := s.text, s.at
+	end, isLiteral := endOfString(text, start)
+	if !isLiteral {
+		return s.escapedString(end)
+	}
+
+	s.at = end + 1
+	return text[start+1 : end], nil
+}
+
+// escapedString is like string, given the result of endOfString.
+func (s *jsonScanner) escapedString(end int) (string, error) {
 	start := s.at
-	end, isLiteral := s.endOfString(start)
 	s.at = end
 	if !s.skip('"') {
 		return "", s.syntaxError()
-	}
-	if isLiteral {
-		return s.text[start+1 : end], nil
 	}
 
 	from := len(s.rewritten)
@@ -273,8 +292,8 @@ func (s *jsonScanner) string() (string, error) {
 	return replaced, nil
 }
 
-// optionalString consumes a string or null, which leaves dst unchanged. Its path is given in two parts.
-func (s *jsonScanner) optionalString(dst *string, parent, name string) (err error) {
+// optionalString consumes a string or null, which leaves dst unchanged.
+func (s *jsonScanner) optionalString(dst *string, path string) (err error) {
 	if s.peek() == '"' {
 		*dst, err = s.string()
 		return err
@@ -282,7 +301,7 @@ func (s *jsonScanner) optionalString(dst *string, parent, name string) (err erro
 	if s.skipNull() {
 		return nil
 	}
-	return s.typeError(parent + name)
+	return s.typeError(path)
 }
 
 // listCapacity returns the number of elements of the list of numbers that starts at the cursor.

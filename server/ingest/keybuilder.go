@@ -186,6 +186,14 @@ func (b *keyBuilder) hashWithout(buf []byte, ls []labels.Label, name string) (ui
 	return xxhash.Sum64(buf), buf
 }
 
+// BuildKey returns the key of a series whose labels are in any order, for a text format that another package reads. It omits
+// labels with empty values. The error wraps model.ErrBadLabels.
+func BuildKey(ls []labels.Label) ([]byte, error) {
+	var key seriesKey
+	new(keyBuilder).build(&key, ls)
+	return key.bytes, key.invalid
+}
+
 // exemplarKey returns the labels of an exemplar as a key. The storage validates it.
 func exemplarKey(ls []labels.Label) []byte {
 	var key seriesKey

@@ -80,7 +80,10 @@ func (r *Request) SampleID(key []byte, t int64) (SampleID, error) {
 // counted and logged, with the text that series returns. Other requests wait, so pass at most a few hundred samples.
 func (r *Request) Overwriting(ids []SampleID, fingerprints []uint64, series func(i int) string) []int {
 	o := r.h.overwrites
-	found := o.record(ids, fingerprints)
+	var found []int
+	for _, x := range o.record(ids, fingerprints) {
+		found = append(found, x.index)
+	}
 	if len(found) == 0 {
 		return nil
 	}
@@ -92,7 +95,13 @@ func (r *Request) Overwriting(ids []SampleID, fingerprints []uint64, series func
 	return found
 }
 
-func (o *overwrites) record(ids []SampleID, fingerprints []uint64) (overwriting []int) {
+// overwrite is a sample that replaces a recent one with another fingerprint.
+type overwrite struct {
+	index    int    // in the arguments of record
+	previous uint64 // the fingerprint that it replaces
+}
+
+func (o *overwrites) record(ids []SampleID, fingerprints []uint64) (overwriting []overwrite) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
@@ -108,20 +117,10 @@ func (o *overwrites) record(ids []SampleID, fingerprints []uint64) (overwriting 
 	runtime.KeepAlive(prefetched)
 	for i, hash := range o.mu.hashes {
 		if last := o.swapLocked(hash, fingerprints[i]); last.hash != 0 && last.fingerprint != fingerprints[i] {
-			overwriting = append(overwriting, i)
+			overwriting = append(overwriting, overwrite{i, last.fingerprint})
 		}
 	}
 	return overwriting
-}
-
-// replace records one sample. If it replaces a recent one with another fingerprint, it returns that fingerprint.
-func (o *overwrites) replace(id SampleID, fingerprint uint64) (previous uint64, replaces bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-
-	o.allocateLocked()
-	last := o.swapLocked(o.hash(id), fingerprint)
-	return last.fingerprint, last.hash != 0 && last.fingerprint != fingerprint
 }
 
 // claim records the owner of an ID, and returns false if it has recently had another one. The first owner keeps it, so

@@ -8,7 +8,7 @@ import (
 
 func TestOverwritesRemembersRecentSamples(t *testing.T) {
 	o := newOverwrites(nil, nil)
-	record := func(from, count int, fingerprint uint64) []int {
+	record := func(from, count int, fingerprint uint64) []overwrite {
 		var ids []SampleID
 		var fingerprints []uint64
 		for i := from; i < from+count; i++ {
@@ -20,7 +20,7 @@ func TestOverwritesRemembersRecentSamples(t *testing.T) {
 	const total = 3*recentSamples + 10
 	require.Empty(t, record(0, total, 1))
 	require.Empty(t, record(total-20, 20, 1), "a retry")
-	require.Equal(t, []int{0}, record(total-recentSamples, 1, 2), "the oldest sample that must be remembered")
-	require.Equal(t, []int{0, 1}, record(total-2, 4, 2))
+	require.Equal(t, []overwrite{{0, 1}}, record(total-recentSamples, 1, 2), "the oldest sample that must be remembered")
+	require.Equal(t, []overwrite{{0, 1}, {1, 1}}, record(total-2, 4, 2))
 	require.Empty(t, record(total-2, 4, 2), "a retry of the overwrite")
 }

@@ -195,14 +195,15 @@ func (r *Request) loadNaming(p *textParams) (err error) {
 func (r *Request) validateLines(body []byte, p *textParams) error {
 	trial := r.h.newRequest(r.Context(), body)
 	defer trial.budget.release()
-	in, err := trial.openText(body)
-	if err != nil {
-		return err
-	}
 
 	out := trial.newTextBatch()
 	defer r.h.release(out.d)
 	out.emit = func(*model.Batch) error { return nil }
+
+	in, err := trial.openText(body, &out.d.file)
+	if err != nil {
+		return err
+	}
 	return newLineParser(p.TextOptions, p.naming, out).parse(in)
 }
 
@@ -229,7 +230,7 @@ func (r *Request) storeParsed(p *textParams, parse func(*textBatch) error) error
 
 func (r *Request) parseText(body []byte, p *textParams, out *textBatch) error {
 	o := p.TextOptions
-	in, err := r.openText(body)
+	in, err := r.openText(body, &out.d.file)
 	if err != nil {
 		return err
 	}
@@ -258,6 +259,15 @@ func (r *Request) parseText(body []byte, p *textParams, out *textBatch) error {
 	parser := newLineParser(o, p.naming, out)
 	parser.check = newPointCheck(r, &o, p.naming)
 	parser.ignored = r.ignoreStringField
+
+	store := out.emit
+	out.emit = func(b *model.Batch) error {
+		if err := parser.check.recordPending(); err != nil {
+			return err
+		}
+		return store(b)
+	}
+
 	if err = parser.parse(in); err != nil && !errors.Is(err, ErrMalformed) {
 		return err
 	}

@@ -161,6 +161,10 @@ func (d *decoder) keyV2(refs []uint32) (key []byte, name uint32, bad, err error)
 
 // labelSize returns the number of bytes that model.AppendKeyLabel appends.
 func labelSize[T string | []byte](name, value T) int {
+	if size := 6 + len(name) + len(value); size < 0x80 { // Every length takes one byte.
+		return size
+	}
+
 	field := func(n int) int { return 1 + protowire.SizeBytes(n) }
 	return field(field(len(name)) + field(len(value)))
 }

@@ -30,12 +30,38 @@ var errArchive = errors.New("the input is a spreadsheet, a zip archive or an xz 
 
 // NewReader returns the text in r, as UTF-8 if it says what it is, and with line ends that are
 // read as such. The result may hold memory until it is read to its end.
-func NewReader(r io.Reader) (io.Reader, error) {
-	plain, err := decompressed(bufio.NewReader(r))
+func NewReader(r io.Reader) (io.Reader, error) { return new(Buffers).NewReader(r) }
+
+// Buffers is the memory of a reader, about 110 KiB, for callers that read many texts one after another. The zero value is ready.
+type Buffers struct {
+	raw   bufio.Reader
+	gzip  gzip.Reader
+	lines *bufio.Reader
+}
+
+// NewReader is like the function NewReader. Its result is valid until the next call of a method of b.
+func (b *Buffers) NewReader(r io.Reader) (io.Reader, error) {
+	b.raw.Reset(r)
+	plain, err := b.decompressed()
 	if err != nil {
 		return nil, err
 	}
-	return lined(transform.NewReader(plain, unicode.BOMOverride(transform.Nop)))
+
+	if b.lines == nil {
+		b.lines = bufio.NewReaderSize(nil, 64<<10)
+	}
+	b.lines.Reset(transform.NewReader(plain, unicode.BOMOverride(transform.Nop)))
+	return lined(b.lines)
+}
+
+// Release removes the references to the last input.
+func (b *Buffers) Release() {
+	if b.raw.Size() > 0 {
+		b.raw.Reset(nil)
+	}
+	if b.lines != nil {
+		b.lines.Reset(nil)
+	}
 }
 
 // IsPlain reports whether NewReader would certainly return text unchanged. Callers with many short texts
@@ -50,7 +76,8 @@ func IsPlain(text []byte) bool {
 }
 
 // decompressed returns the contents of gzip or zstd data, and any other input unchanged.
-func decompressed(r *bufio.Reader) (io.Reader, error) {
+func (b *Buffers) decompressed() (io.Reader, error) {
+	r := &b.raw
 	magic, err := r.Peek(4)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -58,7 +85,8 @@ func decompressed(r *bufio.Reader) (io.Reader, error) {
 	var plain io.Reader
 	switch m := string(magic); {
 	case strings.HasPrefix(m, "\x1f\x8b"):
-		plain, err = gzip.NewReader(r)
+		plain = &b.gzip
+		err = b.gzip.Reset(r)
 	case m == "\x28\xb5\x2f\xfd", m == "\x50\x2a\x4d\x18": // pzstd begins with a frame that is skipped
 		plain, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
 	case m == "\xfd7zX", m == "PK\x03\x04", m == "\xd0\xcf\x11\xe0": // xz; zip, xlsx or ods; xls
@@ -86,8 +114,7 @@ func (u unpacking) Read(p []byte) (int, error) {
 
 // lined returns a text whose lines end as those of an old Macintosh, in a carriage return alone, with
 // line feeds in place of these, and any other as it is.
-func lined(text io.Reader) (io.Reader, error) {
-	r := bufio.NewReaderSize(text, 64<<10)
+func lined(r *bufio.Reader) (io.Reader, error) {
 	begins, err := r.Peek(r.Size())
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
