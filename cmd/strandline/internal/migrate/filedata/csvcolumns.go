@@ -149,35 +149,78 @@ func (cs columns) measure(rows []row, missing markers, format timeFormat) {
 	for _, c := range cs {
 		*c = column{index: c.index, name: c.name, role: c.role, detected: c.detected, byNumber: c.byNumber}
 	}
+
+	known := map[string]cellTraits{}
 	for _, r := range rows {
 		for i, cell := range r.cells[:min(len(r.cells), len(cs))] {
-			c, k := cs[i], kindOf(cell)
-			hasClock := strings.Contains(cell, ":")
+			// Labels and times are repeated in many rows, and regular expressions make them slow to classify.
+			x, isKnown := known[cell]
+			if !isKnown {
+				x = traitsOf(cell, kindOf(cell))
+				if x.kind != kindNumber {
+					known[cell] = x
+				}
+			}
+
+			c := cs[i]
 			if ok, whole := format.matches(cell); ok && (!hasTime || c.role == roleTime) {
-				k, hasClock = kindDate, whole
+				x = traitsOf(cell, kindDate)
+				x.hasClock = whole
 			}
 			if isUnknown(cell) && c.unknown.line == 0 {
 				c.unknown = row{r.line, r.cells[i : i+1]}
 			}
-			if k == kindNone || missing.match(cell, 0) {
-				continue
-			}
-			if c.counts[k]++; c.counts[k] == 1 {
-				c.first[k] = row{r.line, r.cells[i : i+1]}
-			}
-			if c.filled++; k == kindNumber && isTimestamp(cell) {
-				c.unixTimes++
-			}
-			c.hasFraction = c.hasFraction || k == kindNumber && !allDigits(cell)
-			c.hasClock = c.hasClock || k == kindDate && hasClock
-			c.longNumbers += count(isLongNumber(cell))
-			c.measurements += count(k == kindNumber || k == kindCode || k == kindQuantity || k == kindText && len(cell) <= 64 && measurement.MatchString(cell))
-			if c.suffixes.add(k, cell); strings.Count(cell, ".") == 3 {
-				_, err := netip.ParseAddr(cell)
-				c.addresses += count(err == nil)
+			if x.kind != kindNone && !missing.match(cell, 0) {
+				c.add(row{r.line, r.cells[i : i+1]}, x)
 			}
 		}
 	}
+}
+
+// cellTraits are the properties of a cell that the statistics of a column count.
+type cellTraits struct {
+	kind                                       kind
+	isUnixTime, hasFraction, hasClock          bool
+	isLongNumber, isMeasurement, isIPv4Address bool
+}
+
+func traitsOf(cell string, k kind) cellTraits {
+	x := cellTraits{kind: k, isLongNumber: isLongNumber(cell)}
+	switch k {
+	case kindNumber:
+		x.isUnixTime = isTimestamp(cell)
+		x.hasFraction = !allDigits(cell)
+		x.isMeasurement = true
+	case kindCode, kindQuantity:
+		x.isMeasurement = true
+	case kindDate:
+		x.hasClock = strings.Contains(cell, ":")
+	case kindText:
+		x.isMeasurement = len(cell) <= 64 && measurement.MatchString(cell)
+	}
+
+	if strings.Count(cell, ".") == 3 {
+		_, err := netip.ParseAddr(cell)
+		x.isIPv4Address = err == nil
+	}
+	return x
+}
+
+// add counts a row with only one cell, which is not missing.
+func (c *column) add(cell row, x cellTraits) {
+	if c.counts[x.kind] == 0 {
+		c.first[x.kind] = cell
+	}
+	c.counts[x.kind]++
+	c.filled++
+
+	c.unixTimes += count(x.isUnixTime)
+	c.longNumbers += count(x.isLongNumber)
+	c.measurements += count(x.isMeasurement)
+	c.addresses += count(x.isIPv4Address)
+	c.hasFraction = c.hasFraction || x.hasFraction
+	c.hasClock = c.hasClock || x.hasClock
+	c.suffixes.add(x.kind, cell.cells[0])
 }
 
 func (cs columns) isExport() bool {
@@ -215,7 +258,11 @@ func findColumns(l *layout, o *Options, format timeFormat) (columns, []row, erro
 	if t := cs[at]; len(rows) == 0 && t.filled > 0 && format != "" {
 		return nil, nil, fmt.Errorf("line %d: no cell of column %s has the format %q: check --time-format and --time-column", l.header.line, t, format)
 	}
-	cs.measure(rows, o.MissingValues, format) // without units, totals and repeated headers
+
+	// Units, totals and repeated headers must not count, and a format applies only to the time column.
+	if len(rows) < len(l.rows) || format != "" {
+		cs.measure(rows, o.MissingValues, format)
+	}
 	if err := cs.findRoles(o); err != nil {
 		return nil, nil, err
 	}

@@ -25,8 +25,17 @@ type timedRow struct {
 
 // timedRows returns the rows that have a valid time, in the order of the file.
 func (t *table) timedRows() (rows []timedRow) {
-	for _, r := range t.rows {
-		if at, err := t.times.parse(t.timeCell(r.cells)); err == nil && len(r.cells) <= len(t.columns) {
+	rows = make([]timedRow, 0, len(t.rows))
+
+	var previous string // A long table repeats its times.
+	var at instant
+	var err error
+	for i, r := range t.rows {
+		if cell := t.timeCell(r.cells); i == 0 || cell != previous {
+			previous = cell
+			at, err = t.times.parse(cell)
+		}
+		if err == nil && len(r.cells) <= len(t.columns) {
 			rows = append(rows, timedRow{row: r, t: at.earlier})
 		}
 	}

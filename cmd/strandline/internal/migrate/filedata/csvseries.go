@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -126,9 +127,13 @@ func (n *seriesNamer) key(g *rowGroup, cells []string, i int) ([]byte, error) {
 }
 
 func (n *seriesNamer) buildKey(cells []string, i int) ([]byte, error) {
-	b := labels.NewScratchBuilder(len(n.labels) + 1)
+	all := make([]labels.Label, 0, len(n.labels)+1)
 	add := func(ls labels.Labels) (name string) {
-		ls.DropReserved(func(name string) bool { return name == metricName }).Range(func(l labels.Label) { b.Add(l.Name, l.Value) })
+		ls.Range(func(l labels.Label) {
+			if l.Name != metricName {
+				all = append(all, l)
+			}
+		})
 		return ls.Get(metricName)
 	}
 	name := n.metric
@@ -149,18 +154,19 @@ func (n *seriesNamer) buildKey(cells []string, i int) ([]byte, error) {
 	} else if field != "" && len(n.values) > 1 {
 		name += "_" + field
 	}
-	b.Add(metricName, name)
+	all = append(all, labels.Label{Name: metricName, Value: name})
+
 	for _, c := range n.labels {
 		cell := cellAt(cells, c.index)
 		if err := checkUTF8(cell); err != nil {
 			return nil, err
 		}
-		b.Add(c.name, textfile.CellText(cell))
+		all = append(all, labels.Label{Name: c.name, Value: textfile.CellText(cell)})
 	}
-	b.Sort()
-	key := model.AppendKey(nil, b.Labels())
+
+	key, err := ingest.BuildKey(all)
 	if len(key) > model.MaxLabels {
 		return nil, fmt.Errorf("the labels are longer than %d bytes", model.MaxLabels)
 	}
-	return key, model.CheckKey(key)
+	return key, err
 }

@@ -2,6 +2,7 @@ package filedata
 
 import (
 	"bufio"
+	"bytes"
 	"io"
 	"strings"
 )
@@ -31,7 +32,14 @@ func newTextCellReader(in io.Reader, delimiter rune) *textCellReader {
 // Read implements io.Reader.
 func (r *textCellReader) Read(p []byte) (kept int, err error) {
 	n, err := r.in.Read(p)
-	for i, c := range p[:n] {
+
+	// Without quotes, no cell is changed, and only the last line determines the state.
+	if r.state != cellQuoted && bytes.IndexByte(p[:n], '"') < 0 {
+		kept = max(0, bytes.LastIndexByte(p[:n], '\n'))
+	}
+
+	for i := kept; i < n; i++ {
+		c := p[i]
 		if c == '=' && r.state == cellStart {
 			next := p[i+1 : n]
 			if len(next) == 0 && err == nil {

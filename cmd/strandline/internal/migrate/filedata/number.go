@@ -6,59 +6,25 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/textfile"
 )
-
-// parseNumber parses a decimal number with the given decimal separator. It may have thousands
-// separators and an exponent.
-func parseNumber(s string, decimal byte) (float64, bool) {
-	plain := make([]byte, 0, 32)
-	if rest, ok := strings.CutPrefix(s, "\u2212"); ok {
-		plain, s = append(plain, '-'), rest
-	} else if s != "" && (s[0] == '-' || s[0] == '+') {
-		plain, s = append(plain, s[0]), s[1:]
-	}
-	var thousands rune
-	digits, rest := 0, "" // digits are counted since the last separator
-	for i, r := range s {
-		if r >= '0' && r <= '9' {
-			plain = append(plain, byte(r))
-			digits++
-			continue
-		}
-		if r == rune(decimal) || !strings.ContainsRune(",. '\u2019\u00a0\u202f\u2009", r) {
-			rest = s[i:]
-			break
-		}
-		if first := thousands == 0; first && (digits == 0 || digits > 3 || s[0] == '0') || !first && (digits != 3 || r != thousands) {
-			return 0, false
-		}
-		thousands, digits = r, 0
-	}
-	if thousands != 0 && digits != 3 {
-		return 0, false
-	}
-	if rest != "" && rest[0] == decimal {
-		plain, rest = append(plain, '.'), rest[1:]
-	}
-	for _, c := range []byte(rest) {
-		if !isDigit(c) && c != 'e' && c != 'E' && c != '+' && c != '-' {
-			return 0, false
-		}
-	}
-	v, err := strconv.ParseFloat(string(append(plain, rest...)), 64)
-	return v, err == nil
-}
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-func allDigits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+func allDigits(s string) bool {
+	for i := range len(s) {
+		if !isDigit(s[i]) {
+			return false
+		}
+	}
+	return s != ""
+}
 
 // isLongNumber reports whether a cell has only digits, and so many that a float cannot distinguish it from its neighbors.
 func isLongNumber(s string) bool {
@@ -69,16 +35,16 @@ func isLongNumber(s string) bool {
 
 // anyNumber parses a number with either decimal separator.
 func anyNumber(s string) (float64, bool) {
-	if v, ok := parseNumber(s, '.'); ok {
+	if v, ok := textfile.ParseNumber(s, '.'); ok {
 		return v, true
 	}
-	return parseNumber(s, ',')
+	return textfile.ParseNumber(s, ',')
 }
 
 // impliedDecimal returns the decimal separator if s is a number with only one of them, and otherwise 0.
 func impliedDecimal(s string) byte {
-	_, point := parseNumber(s, '.')
-	_, comma := parseNumber(s, ',')
+	_, point := textfile.ParseNumber(s, '.')
+	_, comma := textfile.ParseNumber(s, ',')
 	switch {
 	case point == comma:
 		return 0
@@ -125,8 +91,8 @@ type markers []string
 func (m markers) match(cell string, decimal byte) bool {
 	return slices.ContainsFunc(m, func(marker string) bool {
 		want, isNumber := anyNumber(marker)
-		point, isPoint := parseNumber(cell, cmp.Or(decimal, '.'))
-		comma, isComma := parseNumber(cell, cmp.Or(decimal, ','))
+		point, isPoint := textfile.ParseNumber(cell, cmp.Or(decimal, '.'))
+		comma, isComma := textfile.ParseNumber(cell, cmp.Or(decimal, ','))
 		return strings.EqualFold(strings.TrimSpace(marker), cell) || isNumber && (isPoint && point == want || isComma && comma == want)
 	})
 }
@@ -176,14 +142,14 @@ var errNotNumber = errors.New("not a number")
 
 func (p valueParser) number(s string) (v float64, ok bool, err error) {
 	if p.decimal != 0 {
-		v, ok = parseNumber(s, p.decimal)
+		v, ok = textfile.ParseNumber(s, p.decimal)
 		return v, ok, nil
 	}
-	point, isPoint := parseNumber(s, '.')
+	point, isPoint := textfile.ParseNumber(s, '.')
 	if isPoint && !strings.Contains(s, ",") && (p.preferPoint || !strings.Contains(s, ".")) {
 		return point, true, nil
 	}
-	comma, isComma := parseNumber(s, ',')
+	comma, isComma := textfile.ParseNumber(s, ',')
 	switch {
 	case isPoint && isComma:
 		return 0, false, needsFlag(choice{"decimal", "point"}, "%.60q is ambiguous: specify --decimal point to read it as %v, or --decimal comma to read it as %v", s, point, comma)

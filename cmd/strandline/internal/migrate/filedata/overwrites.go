@@ -172,7 +172,9 @@ func (o *Overwrites) Count() (count int, example string, err error) {
 	for i, run := range append(o.runs, bytes.NewReader(o.encodeRun())) {
 		advance(&cursor{in: bufio.NewReader(run), run: i})
 	}
-	for previous := (cursor{}); len(queue) > 0 && err == nil; {
+
+	var previous cursor
+	for len(queue) > 0 && err == nil {
 		c := queue[len(queue)-1]
 		if c.t == previous.t && c.hash != previous.hash && bytes.Equal(c.key, previous.key) {
 			count++
@@ -180,7 +182,14 @@ func (o *Overwrites) Count() (count int, example string, err error) {
 				example = fmt.Sprintf("%.300s at %s", model.KeyLabels(c.key), time.UnixMilli(c.t).UTC().Format(time.RFC3339Nano))
 			}
 		}
-		previous, queue = *c, queue[:len(queue)-1]
+		previous = *c
+
+		// Most files have only one run, which needs no merging.
+		if len(queue) == 1 && c.left > 0 {
+			_, err = c.next()
+			continue
+		}
+		queue = queue[:len(queue)-1]
 		advance(c)
 	}
 	return count, example, err

@@ -87,12 +87,18 @@ func unixUnit(n float64) time.Duration {
 
 // isTimestamp reports whether a cell looks like a date or a Unix time.
 func isTimestamp(s string) bool {
-	if _, ok := parseDate(s); ok {
-		return true
+	n, isNumber := anyNumber(s)
+	if !isNumber {
+		_, isDate := parseDate(s)
+		return isDate
 	}
-	n, ok := anyNumber(s)
+
+	const firstCompactDate = 1970_01_01
+	if n < firstCompactDate {
+		return false
+	}
 	_, compact := parseCompactDate(s)
-	return compact || ok && unixUnit(n) != 0
+	return compact || unixUnit(n) != 0
 }
 
 // learn detects the unit and the date order from the time cells at the start of the file.

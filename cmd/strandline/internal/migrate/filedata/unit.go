@@ -57,9 +57,9 @@ func (s *suffixStats) add(k kind, cell string) {
 		s.first, s.unmistakable = cmp.Or(s.first, unit), s.unmistakable || !alphanumeric.MatchString(cell)
 		s.mixedUnits = s.mixedUnits || unit != s.first
 		s.mixedEndings = s.mixedEndings || unit != "" && !strings.HasSuffix(s.first, unit[len(unit)-1:])
-	} else if k == kindNumber {
+	} else if k == kindNumber && !s.bare {
 		v, _ := anyNumber(cell)
-		s.bare = s.bare || v != 0
+		s.bare = v != 0
 	}
 	s.mixedUnits = s.mixedUnits || s.bare && s.first != ""
 }
