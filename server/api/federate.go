@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -26,6 +25,7 @@ const maxFamilySeries = 1000
 // latest is the newest sample of a series: a float, or a histogram if there is one.
 type latest struct {
 	labels labels.Labels
+	name   string // of the metric
 	t      int64
 	v      float64
 	h      *histogram.FloatHistogram
@@ -51,23 +51,23 @@ func (a *API) federate(ctx context.Context, f *form) (*answer, error) {
 	return ans, nil
 }
 
-// expose encodes samples that are in order of metric. A large family is encoded in several parts.
+// expose encodes samples that are in order of metric.
 func (a *API) expose(e *encoder, list []latest, format expfmt.Format) error {
-	enc := expfmt.NewEncoder(e, format)
-	var previous family
+	external := a.exposedExternalLabels()
+	if format.FormatType() == expfmt.TypeTextPlain {
+		text := textExposer{escaping: format.ToEscapingScheme(), external: external}
+		return text.expose(e, list)
+	}
+
+	// A large family is encoded in several parts.
+	protobuf := expfmt.NewEncoder(e, format)
 	for len(list) > 0 {
-		n, current, start := 1, list[0].family(), len(e.buf)
+		n, current := 1, list[0].family()
 		for n < min(len(list), maxFamilySeries) && list[n].family() == current {
 			n++
 		}
-		if part := a.familyOf(list[:n], format); len(part.Metric) > 0 {
-			if err := enc.Encode(part); err != nil {
-				return err
-			}
-			if current == previous && format.FormatType() == expfmt.TypeTextPlain { // A family has only one TYPE line.
-				e.buf = slices.Delete(e.buf, start, start+bytes.IndexByte(e.buf[start:], '\n')+1)
-			}
-			previous = current
+		if err := protobuf.Encode(familyOf(list[:n], external)); err != nil {
+			return err
 		}
 		if err := e.check(); err != nil {
 			return err
@@ -100,7 +100,8 @@ func (a *API) newestOf(ctx context.Context, sets [][]*labels.Matcher) ([]latest,
 			return err
 		}
 		x, ok := newest(&cols)
-		if !ok || !ls.Has(commonmodel.MetricNameLabel) {
+		x.name = ls.Get(commonmodel.MetricNameLabel)
+		if !ok || x.name == "" {
 			return nil
 		}
 		x.labels = ls
@@ -115,7 +116,10 @@ func (a *API) newestOf(ctx context.Context, sets [][]*labels.Matcher) ([]latest,
 		return nil, err
 	}
 	slices.SortFunc(list, func(x, y latest) int {
-		return cmp.Or(cmp.Compare(x.labels.Get(commonmodel.MetricNameLabel), y.labels.Get(commonmodel.MetricNameLabel)), labels.Compare(x.labels, y.labels))
+		if x.name != y.name {
+			return cmp.Compare(x.name, y.name)
+		}
+		return labels.Compare(x.labels, y.labels)
 	})
 	return list, nil
 }
@@ -138,30 +142,31 @@ type family struct {
 }
 
 func (x *latest) family() family {
-	name := x.labels.Get(commonmodel.MetricNameLabel)
 	switch {
 	case x.h == nil:
-		return family{name, dto.MetricType_UNTYPED}
+		return family{x.name, dto.MetricType_UNTYPED}
 	case x.h.CounterResetHint == histogram.GaugeType:
-		return family{name, dto.MetricType_GAUGE_HISTOGRAM}
+		return family{x.name, dto.MetricType_GAUGE_HISTOGRAM}
 	}
-	return family{name, dto.MetricType_HISTOGRAM}
+	return family{x.name, dto.MetricType_HISTOGRAM}
 }
 
-// familyOf returns samples of one family, without those that the format can't carry.
-func (a *API) familyOf(list []latest, format expfmt.Format) *dto.MetricFamily {
+// familyOf converts samples of one family.
+func familyOf(list []latest, external []labels.Label) *dto.MetricFamily {
 	of := list[0].family()
 	out := &dto.MetricFamily{Name: &of.name, Type: &of.kind}
 	for i := range list {
 		x := &list[i]
-		m := &dto.Metric{Label: a.exposedLabels(x.labels), TimestampMs: &x.t}
+		m := &dto.Metric{TimestampMs: &x.t}
+		eachExposedLabel(x.labels, external, func(l labels.Label) {
+			m.Label = append(m.Label, &dto.LabelPair{Name: &l.Name, Value: &l.Value})
+		})
+
 		switch {
 		case x.h == nil:
 			m.Untyped = &dto.Untyped{Value: &x.v}
 		case x.h.UsesCustomBuckets():
 			m.Histogram = classicHistogram(x.h)
-		case format.FormatType() == expfmt.TypeTextPlain:
-			continue
 		default:
 			m.Histogram = nativeHistogram(x.h)
 		}
@@ -170,28 +175,31 @@ func (a *API) familyOf(list []latest, format expfmt.Format) *dto.MetricFamily {
 	return out
 }
 
-// exposedLabels adds the external labels, and an empty instance where there is none: the scraper
-// would put its target's.
-func (a *API) exposedLabels(ls labels.Labels) []*dto.LabelPair {
-	var out []*dto.LabelPair
-	add := func(l labels.Label) {
-		if l.Name != commonmodel.MetricNameLabel {
-			out = append(out, &dto.LabelPair{Name: &l.Name, Value: &l.Value})
-		}
-	}
-	ls.Range(add)
-	external := []labels.Label{}
-	a.opts.ExternalLabels().Range(func(l labels.Label) { external = append(external, l) })
-	if !a.opts.ExternalLabels().Has(commonmodel.InstanceLabel) {
+// exposedExternalLabels returns the external labels in order of name. They include an empty instance if there is none, because
+// the scraper would add that of its target.
+func (a *API) exposedExternalLabels() (external []labels.Label) {
+	ls := a.opts.ExternalLabels()
+	ls.Range(func(l labels.Label) { external = append(external, l) })
+	if !ls.Has(commonmodel.InstanceLabel) {
 		external = append(external, labels.Label{Name: commonmodel.InstanceLabel})
 	}
+
 	slices.SortFunc(external, func(x, y labels.Label) int { return cmp.Compare(x.Name, y.Name) })
+	return external
+}
+
+// eachExposedLabel visits the labels of a series except its name, and then the external labels that it lacks.
+func eachExposedLabel(ls labels.Labels, external []labels.Label, visit func(labels.Label)) {
+	ls.Range(func(l labels.Label) {
+		if l.Name != commonmodel.MetricNameLabel {
+			visit(l)
+		}
+	})
 	for _, l := range external {
 		if !ls.Has(l.Name) {
-			add(l)
+			visit(l)
 		}
 	}
-	return out
 }
 
 func nativeHistogram(h *histogram.FloatHistogram) *dto.Histogram {
