@@ -3,6 +3,9 @@ package labelcount
 import (
 	"cmp"
 	"context"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -15,9 +18,14 @@ func Selected(ctx context.Context, selectStreams StreamsFunc, reqs []*model.Sele
 	c := New(ctx, without)
 	defer c.Close()
 
-	add := c.AddNewSeries
-	if len(reqs) == 1 && without == "" { // The series are distinct.
-		add = c.AddSeries
+	// One request returns each series once, and those that count as one in the same piece unless it matches on their
+	// label. The memory then does not depend on the number of series.
+	selfContained := len(reqs) == 1 && !slices.ContainsFunc(reqs[0].Matchers, func(m *labels.Matcher) bool { return m.Name == without })
+	add := func(piece []model.Series) error {
+		if selfContained {
+			c.ForgetSeries()
+		}
+		return cmp.Or(c.AddNewSeries(piece), context.Cause(ctx))
 	}
 
 	for i, req := range reqs {
@@ -25,7 +33,7 @@ func Selected(ctx context.Context, selectStreams StreamsFunc, reqs []*model.Sele
 		if err != nil {
 			return nil, err
 		}
-		err = streams[0].EachPiece(ctx, req, func(list []model.Series) error { return cmp.Or(add(list), context.Cause(ctx)) })
+		err = streams[0].EachPiece(ctx, req, add)
 		model.CloseStreams(streams)
 		if err != nil {
 			return nil, err
