@@ -11,7 +11,7 @@ const (
 	RuleGroups             // groups of recording and alerting rules
 )
 
-// Grants tells a node which work it may do. The methods may be called concurrently, and do not block.
+// Grants reports which work a node may do. The methods may be called concurrently, and do not block.
 type Grants interface {
 	// Grant returns 0 unless this node may run a unit of work. It returns a different number after each interruption, during
 	// which another node may have run the unit.

@@ -12,7 +12,7 @@ import (
 // Node is the server on which a feature runs. Any goroutine may call any method, and only those with a context may block.
 //
 // The write endpoints run while the storage is opening. They may call only NodeName, Now, SyncMetadata and CheckWrite,
-// which fail where the answer is not known yet.
+// which fail where the result is not known yet.
 type Node interface {
 	// NodeName returns the name of this node in its cluster, or "" on a standalone server. It never changes.
 	NodeName() string
