@@ -19,34 +19,51 @@ type deletedSeries struct {
 }
 
 func (d *deletedSeries) bytes() int {
+	if d == nil {
+		return 0
+	}
 	return int(unsafe.Sizeof(*d)) + 8*len(d.deletes) + matchBytes*(cap(d.wholly)+cap(d.partly))
 }
 
-// findDeleted prepares deletedIn for a block in which the selection has so many matches.
-func (sel *Selection) findDeleted(ctx context.Context, b *liveBlock, matches int) error {
-	if sel.deleteCache == nil || sel.deleted[b] != nil || !sel.deletesOverlap(b) {
+// findDeleted returns the deleted series of a block in which the selection has so many matches. It returns nil if there
+// are none, or if comparing the keys of the matches with the deletes costs less. The caller must charge the result.
+func (sel *Selection) findDeleted(ctx context.Context, b *liveBlock, matches int) (*deletedSeries, error) {
+	if sel.deleteCache == nil || !sel.deletesOverlap(b) {
+		return nil, nil
+	}
+
+	// The lists can be as long as the block, so a narrow selection must neither build them nor be charged for them.
+	all := sel.deleteCache.all
+	if matches*len(all) < b.r.Meta().Series/postingsPerSeries {
+		return nil, nil
+	}
+
+	cache := sel.q.opts.IndexCache
+	key := sel.q.derivedKey(derivedDeletedSeries, b.identity)
+	known, _ := cache.Derived(key).(*deletedSeries)
+	if known == nil || known.block != b.identity || !all.startWith(known.deletes) {
+		known = &deletedSeries{block: b.identity}
+	}
+	if len(known.deletes) == len(all) {
+		return known, nil
+	}
+
+	found, err := known.extend(ctx, b, all)
+	if err != nil {
+		return nil, err
+	}
+	cache.PutDerived(key, found, found.bytes())
+	return found, nil
+}
+
+// keepDeleted stores the result of findDeleted in sel.deleted, where it stays until the selection is closed.
+func (sel *Selection) keepDeleted(ctx context.Context, b *liveBlock, matches int) error {
+	if sel.deleted[b] != nil {
 		return nil
 	}
-
-	all, cache := sel.deleteCache.all, sel.q.opts.IndexCache
-	key := sel.q.derivedKey(derivedDeletedSeries, b.identity)
-	found, _ := cache.Derived(key).(*deletedSeries)
-	if found == nil || found.block != b.identity || !all.startWith(found.deletes) {
-		found = &deletedSeries{block: b.identity}
-	}
-
-	if pending := len(all) - len(found.deletes); pending > 0 {
-		// Comparing a few keys is faster than searching the index for each delete, unless the block is read repeatedly.
-		isLarge := matches >= b.r.Meta().Series/postingsPerSeries
-		if !isLarge && (matches < pending || !cache.Repeated(key)) {
-			return nil
-		}
-
-		var err error
-		if found, err = found.extend(ctx, b, all); err != nil {
-			return err
-		}
-		cache.PutDerived(key, found, found.bytes())
+	found, err := sel.findDeleted(ctx, b, matches)
+	if found == nil {
+		return err
 	}
 
 	if sel.deleted == nil {
@@ -101,9 +118,9 @@ type deleteFilter struct {
 	wholly, partly setCursor
 }
 
-// deletedIn returns the filter for a block. It is precise only after findDeleted.
-func (sel *Selection) deletedIn(b *liveBlock) deleteFilter {
-	if found := sel.deleted[b]; found != nil {
+// deletedIn returns the filter for a block. It is precise only if found, a result of findDeleted, is not nil.
+func (sel *Selection) deletedIn(b *liveBlock, found *deletedSeries) deleteFilter {
+	if found != nil {
 		return deleteFilter{wholly: setCursor{set: found.wholly}, partly: setCursor{set: found.partly}}
 	}
 	return deleteFilter{unknown: sel.deletesOverlap(b) || sel.deletes.bySplit()}

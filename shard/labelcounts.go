@@ -25,8 +25,10 @@ func CountLabels(ctx context.Context, shards []*Shard, reqs []*model.SelectReque
 		return &model.LabelCounts{}, nil
 	}
 
-	cache, key := shards[0].querier.opts.IndexCache, countsKey(shards, reqs, without)
-	if cached, _ := cache.Derived(key).(*cachedCounts); cached != nil {
+	cache := shards[0].querier.opts.IndexCache
+	key := countsKey(shards, reqs, without)
+	cached, _ := cache.Derived(key).(*cachedCounts)
+	if cached != nil {
 		check := &labelCounting{reqs: reqs, signature: key}
 		if err := check.visitShards(ctx, shards); err != nil {
 			return nil, err
@@ -42,7 +44,9 @@ func CountLabels(ctx context.Context, shards []*Shard, reqs []*model.SelectReque
 		return nil, err
 	}
 	counts, err := c.counter.Result()
-	if err == nil && !c.unidentified {
+
+	// A result can be large, so a count that is requested only once must not evict anything.
+	if err == nil && !c.unidentified && (cached != nil || cache.Repeated(key)) {
 		size := labelcount.Bytes(counts)
 		cache.PutDerived(key, &cachedCounts{c.signature, counts, size}, size)
 	}
@@ -108,7 +112,7 @@ func (c *labelCounting) visit(ctx context.Context, s *Shard, req *model.SelectRe
 	defer func() { err = cmp.Or(err, sel.Close()) }()
 	sel.chargeTo(ctx)
 
-	// A pending deduplication or downsampling changes which series have samples in the range.
+	// A deduplication or downsampling of this range changes which series have samples in it.
 	if sel.dedups != nil {
 		c.unidentified = true
 		if c.counter == nil {

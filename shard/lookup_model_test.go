@@ -272,6 +272,7 @@ func TestCountsAreReusedWhileTheSeriesAreTheSame(t *testing.T) {
 	}
 
 	w.writePods(0, 10, w.now)
+	count() // Only a repeated count is cached.
 	first := count()
 	w.now += pair.Bucket
 	w.writePods(0, 8, w.now)
@@ -298,4 +299,20 @@ func TestDeletesPurgeTheIndexTogether(t *testing.T) {
 
 	s.Sweep(time.UnixMilli(w.now), time.Hour)
 	require.Equal(t, 1990, s.head.mu.byNo.held)
+}
+
+func TestNarrowSelectionDoesNotKeepDeletedSeries(t *testing.T) {
+	w, _ := flushedPodsWorld(t, 0, 2000)
+	w.apply(AppendDeleteOp(nil, []Matchers{parseMatchers("node", "=", "0")}, math.MinInt64, math.MaxInt64))
+	expect := func(matchers Matchers, series, lists int) {
+		sel, err := w.replicas[0].Select(t.Context(), allTimeRequest(matchers...))
+		require.NoError(t, err)
+		require.Len(t, sel.Series, series)
+		require.Len(t, sel.deleted, lists)
+		require.NoError(t, sel.Close())
+	}
+
+	expect(parseMatchers("__name__", "=", "m"), 1333, 1)
+	expect(parseMatchers("pod", "=", "0001"), 1, 0)
+	expect(parseMatchers("pod", "=", "0003"), 0, 0)
 }

@@ -94,7 +94,7 @@ type Selection struct {
 	omittedIndexes *model.Omissions              // and of indexes
 	requests       *block.Requests               // to the object store; nil if the range has no tiered block
 	deleteCache    *deleteCache                  // nil if the deletes must be matched one by one
-	deleted        map[*liveBlock]*deletedSeries // see findDeleted
+	deleted        map[*liveBlock]*deletedSeries // see keepDeleted
 	memory         budget.Meter
 	implicitRead   *budget.Read      // see chargeTo; may be nil
 	pieceBytes     int64             // the part of memory that is for the latest piece
@@ -265,7 +265,7 @@ func (sel *Selection) searchBlocks(ctx context.Context, fn func(b *liveBlock, or
 			if b.r.Tiered() && sel.requests == nil {
 				sel.requests = &block.Requests{}
 			}
-			if err := sel.findDeleted(ctx, b, len(ords)); err != nil {
+			if err := sel.keepDeleted(ctx, b, len(ords)); err != nil {
 				return err
 			}
 			return fn(b, ords)
@@ -495,7 +495,7 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 	lo, hi := sel.keeps.span(b.ref.ToIndex, sel.lo, sel.hi)
 	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
 	scan, shared := b.r.WithContext(ctx).CachedScan(), sel.deletes.bySplit()
-	deleted := sel.deletedIn(b)
+	deleted := sel.deletedIn(b, sel.deleted[b])
 	f.reserve(len(ords))
 	for i, ord := range ords {
 		state := deleted.visibilityOf(ord)

@@ -130,15 +130,17 @@ func (f headFilter) check(from, to uint32) (word visibilityWord) {
 
 // blockFilter has the visibility of the series of one block. It must be closed.
 type blockFilter struct {
-	deleted  deleteFilter
-	hasRules bool               // retention rules may hide samples
-	inRange  *block.RangeFilter // nil if the range covers the block, in which every series has samples
-	memory   budget.Meter       // for inRange
+	deleted      deleteFilter
+	deletedBytes int
+	hasRules     bool               // retention rules may hide samples
+	inRange      *block.RangeFilter // nil if the range covers the block, in which every series has samples
+	memory       budget.Meter       // for deleted and inRange
 }
 
 // newBlockFilter returns the filter for a block in which so many series match. It must be called within readIndex.
 func (sel *Selection) newBlockFilter(ctx context.Context, b *liveBlock, matches int) (*blockFilter, error) {
-	if err := sel.findDeleted(ctx, b, matches); err != nil {
+	deleted, err := sel.findDeleted(ctx, b, matches)
+	if err != nil {
 		return nil, err
 	}
 	hasRules, err := sel.rulesMayHide(ctx, b)
@@ -146,7 +148,12 @@ func (sel *Selection) newBlockFilter(ctx context.Context, b *liveBlock, matches 
 		return nil, err
 	}
 
-	f := &blockFilter{deleted: sel.deletedIn(b), hasRules: hasRules, memory: budget.Meter{Read: budget.Of(ctx)}}
+	f := &blockFilter{deleted: sel.deletedIn(b, deleted), deletedBytes: deleted.bytes(), hasRules: hasRules}
+	f.memory.Read = budget.Of(ctx)
+	if err := f.memory.Add(f.deletedBytes); err != nil {
+		f.close()
+		return nil, err
+	}
 	if !sel.coversBlock(b) {
 		f.inRange = b.r.WithContext(ctx).RangeFilter(sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT))
 	}
@@ -175,7 +182,7 @@ func (f *blockFilter) visibilityOf(ord uint32) (visibility, error) {
 		return result, nil
 	}
 
-	if err := f.memory.GrowTo(f.inRange.Bytes()); err != nil {
+	if err := f.memory.GrowTo(f.deletedBytes + f.inRange.Bytes()); err != nil {
 		return hidden, err
 	}
 	if overlaps, err := f.inRange.Overlaps(ord); !overlaps {
