@@ -43,10 +43,12 @@ func (s Selector) Metric() string {
 	return ""
 }
 
+// permissiveParser accepts all features. It is never modified. Creating it costs about as much as parsing a rule.
+var permissiveParser = query.NewParser(&query.Options{ExperimentalFunctions: true, BinopFillModifiers: true, UnquotedUTF8Names: true})
+
 // Parse returns the selectors of an expression. It returns none if the expression is invalid.
 func Parse(text string) []Selector {
-	p := query.NewParser(&query.Options{ExperimentalFunctions: true, BinopFillModifiers: true, UnquotedUTF8Names: true})
-	expr, err := p.ParseExpr(text)
+	expr, err := permissiveParser.ParseExpr(text)
 	if err != nil {
 		return nil
 	}
