@@ -66,15 +66,16 @@ func Guess(begins []byte) (Format, error) {
 func firstJSONTime(text []byte) (digits int, isComplete bool) {
 	const maxMatch = 128 // Regular expressions are slow on long texts.
 
+	// A label can have the same name or value as the key.
 	line, _, _ := bytes.Cut(text, []byte("\n"))
-	_, rest, _ := bytes.CutLast(line, []byte(`"timestamps"`))
-	match := jsonFirstTime.FindSubmatch(rest[:min(len(rest), maxMatch)])
-	if match == nil {
-		return 0, false
+	for after := range bytes.SplitSeq(line, []byte(`"timestamps"`)) {
+		match := jsonFirstTime.FindSubmatch(after[:min(len(after), maxMatch)])
+		if match != nil {
+			last := match[0][len(match[0])-1]
+			return len(match[1]), last == ',' || last == ']'
+		}
 	}
-
-	last := match[0][len(match[0])-1]
-	return len(match[1]), last == ',' || last == ']'
+	return 0, false
 }
 
 func guessExposition(begins string) Format {

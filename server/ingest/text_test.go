@@ -83,6 +83,9 @@ func TestGuess(t *testing.T) {
 			t.Errorf("%q: got %s %v", text, got, err)
 		}
 	}
+	if _, err := Guess([]byte(`{"timestamps":[1700000000],"values":[1],"metric":{"kind":"timestamps"}}`)); !errors.Is(err, ErrSeconds) {
+		t.Errorf("seconds before a label value that equals their key: %v", err)
+	}
 	if _, err := Guess([]byte(`{"metric":{"__name__":"a"},"values":[1],"timestamps":[1700000000]}`)); !errors.Is(err, ErrSeconds) {
 		t.Errorf("got %v", err)
 	}

@@ -204,7 +204,10 @@ func (r *Request) validateLines(body []byte, p *textParams) error {
 	if err != nil {
 		return err
 	}
-	return newLineParser(p.TextOptions, p.naming, out).parse(in)
+	if err := newLineParser(p.TextOptions, p.naming, out).parse(in); err != nil {
+		return err
+	}
+	return trial.rejections()
 }
 
 // storeParsed stores the samples that parse adds to a batch, within the limits of the request.

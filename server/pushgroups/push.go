@@ -97,7 +97,12 @@ func (p *Push) Add(b *model.Batch) {
 	for i := range b.Series {
 		size += len(b.Series[i].Key)
 	}
-	p.keys = slices.Grow(p.keys, min(size, maxGroupBytes))
+
+	// The series refer to the earlier keys, so growing the buffer would keep both copies.
+	size = min(size, maxGroupBytes)
+	if size > cap(p.keys)-len(p.keys) {
+		p.keys = make([]byte, 0, size)
+	}
 
 	var previousName []byte
 	for i := 0; i < len(b.Series) && !p.tooLarge; i++ {
