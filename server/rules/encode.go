@@ -5,6 +5,7 @@ import (
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -22,12 +23,23 @@ type successJSON struct {
 // labels and alerts, which are most of a response.
 func encodingOptions() jsonv2.Options {
 	writeLabels := func(e *jsontext.Encoder, ls *labels.Labels) error {
-		return e.WriteValue(promjson.AppendLabels(e.AvailableBuffer(), *ls))
+		return writeValidUTF8(e, promjson.AppendLabels(e.AvailableBuffer(), *ls))
 	}
-	writeAlert := func(e *jsontext.Encoder, a *alertJSON) error { return e.WriteValue(a.appendTo(e.AvailableBuffer())) }
+	writeAlert := func(e *jsontext.Encoder, a *alertJSON) error {
+		return writeValidUTF8(e, a.appendTo(e.AvailableBuffer()))
+	}
 
 	marshalers := jsonv2.JoinMarshalers(jsonv2.MarshalToFunc(writeLabels), jsonv2.MarshalToFunc(writeAlert))
 	return jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.WithMarshalers(marshalers))
+}
+
+// writeValidUTF8 writes a value in which invalid bytes are replaced. A template can cut a character in half, and strict
+// clients would then reject the whole response.
+func writeValidUTF8(e *jsontext.Encoder, value []byte) error {
+	if !utf8.Valid(value) {
+		value = []byte(string([]rune(string(value))))
+	}
+	return e.WriteValue(value)
 }
 
 // appendTo appends the object that the tags of the fields describe.

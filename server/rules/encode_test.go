@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
@@ -39,5 +40,6 @@ func FuzzEncodingEqualsStandardLibrary(f *testing.F) {
 		require.NoError(t, err)
 		require.JSONEq(t, string(want), string(got))
 		require.NotContains(t, string(got), "<")
+		require.True(t, utf8.Valid(got))
 	})
 }

@@ -96,6 +96,7 @@ func (g *group) runRule(ctx context.Context, it *iteration, index int) {
 	ruleCtx := g.o.contextOf(ctx, g.spec.restrictInput(run.access))
 	run.err = g.evaluateRule(context.WithValue(ruleCtx, notesKey{}, &run.notes), it.ts, run)
 	run.took = g.o.Clock.Now().Sub(run.at)
+	r.lastDuration = run.took
 
 	if run.err == nil && g.spec.subscription == nil && r.wrote.HasWrites(run.results) {
 		it.pending = append(it.pending, run)
@@ -226,9 +227,9 @@ func (g *group) evaluateRule(ctx context.Context, ts time.Time, run *ruleRun) er
 			v = r.wrote.MatchLabeled(r.alerts.samples(t.UnixMilli()))
 		}
 	}
-	r.queryTime = g.o.Clock.Now().Sub(start)
-	g.busy += r.queryTime
-	r.wasQuick = err == nil && r.queryTime < min(quickRule, g.spec.Interval/10)
+	queryTime := g.o.Clock.Now().Sub(start)
+	g.busy += queryTime
+	r.wasQuick = err == nil && queryTime < min(quickRule, g.spec.Interval/10)
 	releaseSlot()
 	if err != nil {
 		return err

@@ -91,7 +91,7 @@ func (g *group) mayPostponeWrite(it *iteration, next *rule) bool {
 	}
 
 	oldest := it.pending[0]
-	if delay := g.o.Clock.Now().Sub(oldest.at) + next.queryTime; delay > min(maxPendingTime, g.spec.Interval/10) {
+	if delay := g.o.Clock.Now().Sub(oldest.at) + next.lastDuration; delay > min(maxPendingTime, g.spec.Interval/10) {
 		return false
 	}
 

@@ -30,12 +30,12 @@ const (
 
 // rule is one rule of a running group. Only its group changes it, but other goroutines can read its outcome and alerts.
 type rule struct {
-	spec      *Spec
-	wrote     output.Set        // by the last evaluation
-	charge    *statepool.Charge // for alerts and wrote; nil means no limit
-	reserve   model.Reserve     // for the series that it creates beyond the series limits
-	wasQuick  bool              // the last evaluation; see ruleSlots
-	queryTime time.Duration     // of the last evaluation, without its write
+	spec         *Spec
+	wrote        output.Set        // by the last evaluation
+	charge       *statepool.Charge // for alerts and wrote; nil means no limit
+	reserve      model.Reserve     // for the series that it creates beyond the series limits
+	wasQuick     bool              // the last evaluation; see ruleSlots
+	lastDuration time.Duration     // of the last evaluation, without its write
 
 	// These are for a recording rule.
 	recordingIndex int // among the recording rules of its group

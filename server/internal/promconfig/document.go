@@ -49,7 +49,8 @@ func readYAML(path string, out any) (*document, error) {
 	return doc, nil
 }
 
-// UnmarshalYAML implements yaml.Unmarshaler.
+// UnmarshalYAML implements yaml.Unmarshaler. The function refers to the parsed nodes, so it still works after this call. The
+// library does not promise that, but every test of this package depends on it.
 func (d *document) UnmarshalYAML(unmarshal func(any) error) error {
 	d.unmarshal = unmarshal
 	return nil
