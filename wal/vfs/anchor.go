@@ -34,7 +34,7 @@ func NewAnchor(fsys FS, name string) (*Anchor, error) {
 // Check returns ErrRemoved if the file, its directory or that directory's parent has been removed or replaced. Other hard
 // links to the file make no difference. It normally costs one stat call.
 func (a *Anchor) Check() error {
-	if a == nil {
+	if a == nil || isSameFile(a.name, a.file) {
 		return nil
 	}
 
