@@ -36,16 +36,14 @@ func (r *Request) inspectIrregular(ctx context.Context, b *model.Batch, irregula
 	if r.source == notLive || reader == nil || len(irregular) == 0 {
 		return
 	}
-
-	newest := timeRangeOf(b, b.Series...).MaxT
-	received := h.o.Clock.Now()
-	due := h.shared.countIrregular(irregular, newest < received.UnixMilli()-evidencePeriod, received)
+	due := h.shared.countIrregular(irregular, h.o.Clock.Now())
 	if len(due) == 0 {
 		return
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, checkReadTimeout)
 	defer cancel()
+	newest := timeRangeOf(b, b.Series...).MaxT
 	within := model.TimeRange{MinT: newest - evidencePeriod, MaxT: newest}
 	cols := model.Columns{Context: ctx}
 	err := eachStored(ctx, *reader, due, within, func(stored model.Series, key []byte) error {

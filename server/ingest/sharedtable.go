@@ -16,13 +16,9 @@ const (
 	// Together, these limits keep a sharedTable below 16 MiB.
 	maxSuspects     = 100_000
 	maxSharedSeries = 100_000
-	// inspectionsPerSecond limits the reads that many restarts can cause.
+	// inspectionsPerSecond limits the reads that a backfill or many restarts can cause.
 	inspectionsPerSecond = 500
 	inspectionBurst      = 5000
-	// Late writes have a lower limit of their own. They are usually a backfill, in which every sample is irregular, but can
-	// be from a second sender that lags.
-	lateInspectionsPerSecond = 50
-	lateInspectionBurst      = 500
 	// sharedSeriesLife is how long a series counts as shared after its last rejected sample. Behind a load balancer, a node
 	// receives only some of the samples.
 	sharedSeriesLife = 15 * time.Minute
@@ -38,10 +34,9 @@ type sharedSeries struct {
 // sharedTable has the series that are or may be shared, by the hash of their canonical keys, and the targets of
 // shared series, by the hash of targetKey. It is safe for concurrent use.
 type sharedTable struct {
-	inspections     *rate.Limiter
-	lateInspections *rate.Limiter
-	sharedCount     atomic.Int64 // len(mu.shared)
-	mu              struct {
+	inspections *rate.Limiter
+	sharedCount atomic.Int64 // len(mu.shared)
+	mu          struct {
 		sync.Mutex
 		suspects map[uint64]uint32 // the number of irregular writes
 		shared   map[uint64]sharedSeries
@@ -50,10 +45,7 @@ type sharedTable struct {
 }
 
 func newSharedTable() *sharedTable {
-	t := &sharedTable{
-		inspections:     rate.NewLimiter(inspectionsPerSecond, inspectionBurst),
-		lateInspections: rate.NewLimiter(lateInspectionsPerSecond, lateInspectionBurst),
-	}
+	t := &sharedTable{inspections: rate.NewLimiter(inspectionsPerSecond, inspectionBurst)}
 	t.mu.suspects = map[uint64]uint32{}
 	t.mu.shared = map[uint64]sharedSeries{}
 	return t
@@ -61,14 +53,8 @@ func newSharedTable() *sharedTable {
 
 func (t *sharedTable) isEmpty() bool { return t.sharedCount.Load() == 0 }
 
-// countIrregular counts an irregular write of each series, and returns those that are due for an inspection. isLate
-// specifies that all samples of the write are older than evidencePeriod.
-func (t *sharedTable) countIrregular(keys [][]byte, isLate bool, now time.Time) (due map[string][]byte) {
-	inspections := t.inspections
-	if isLate {
-		inspections = t.lateInspections
-	}
-
+// countIrregular counts an irregular write of each series, and returns those that are due for an inspection.
+func (t *sharedTable) countIrregular(keys [][]byte, now time.Time) (due map[string][]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sweepLocked(now)
@@ -82,10 +68,7 @@ func (t *sharedTable) countIrregular(keys [][]byte, isLate bool, now time.Time) 
 
 		count++
 		if isInspectionDue(count) {
-			if !inspections.AllowN(now, 1) { // It stays due.
-				if isLate { // Counting the rest of a backfill would cost as much as storing it.
-					break
-				}
+			if !t.inspections.AllowN(now, 1) { // It stays due.
 				continue
 			}
 			if due == nil {
