@@ -23,8 +23,7 @@ func (db *DB) Write(ctx context.Context, samples ...Sample) error {
 	}
 
 	w := db.writeBuffers.Get()
-	defer db.writeBuffers.Put(w)
-	defer w.reset()
+	defer db.recycle(w)
 
 	unnamed := w.addNamed(samples)
 	if err := db.timestamps.assign(ctx, w.pending); err != nil {
@@ -80,11 +79,19 @@ func (w *writeBuffers) fillBatch() (collision error) {
 	return collision
 }
 
-func (w *writeBuffers) reset() {
+// recycle keeps the buffers for another call.
+func (db *DB) recycle(w *writeBuffers) {
+	// Regular small writes would keep the buffers of one large write alive forever.
+	const maxKeyBytes, maxSamples = 4 << 20, 32 << 10
+	if cap(w.keys.keys) > maxKeyBytes || cap(w.pending) > maxSamples {
+		return
+	}
+
 	w.keys.reset()
 	clear(w.pending)
 	w.pending = w.pending[:0]
 	w.batch.Reset()
+	db.writeBuffers.Put(w)
 }
 
 func collisionError(series labels.Labels) error {
