@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math/rand/v2"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -10,6 +11,7 @@ import (
 // entries as it takes at once, more than a frame and more than a write to the log holds.
 func largeAppend() *raft.AppendEntriesRequest {
 	r, data := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, PrevLogEntry: 7, LeaderCommitIndex: 90}, make([]byte, 5<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // Zeros would be compressed to a small message.
 	for i := range uint64(raft.DefaultConfig().MaxAppendEntries) {
 		r.Entries = append(r.Entries, &raft.Log{Index: 8 + i, Data: data[i:]})
 	}

@@ -202,7 +202,7 @@ func (p *pipeline) send(f *appendFuture) error {
 		if p.capacity.Acquire(p.ctx, int64(size)) != nil {
 			return raft.ErrPipelineShutdown
 		}
-		request := wire.PutAppend(wire.ForMember(p.id), part, wire.ProtocolOf(p.link), &p.trans.compressed)
+		request := wire.PutAppend(wire.ForMember(p.id), part, wire.ProtocolOf(p.link))
 		p.link.Start(rpc.KindAppend, p.group, request, func(b []byte, err error) {
 			p.capacity.Release(int64(size))
 			f.addResponse(b, err)

@@ -95,7 +95,6 @@ type Transport struct {
 	followers        followers
 	fresh            freshness
 	pipelines        pipelines
-	compressed       wire.LastCompressed
 }
 
 // New returns the transport of a replica. Pending requests fail when ctx ends.
@@ -146,7 +145,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	n, size := batchPrefix(args.Entries)
 	args.Entries = args.Entries[:n]
 	began := time.Now()
-	request := wire.PutAppend(wire.ForMember(id), args, wire.ProtocolOf(t.host.Peers.Link(string(target))), &t.compressed)
+	request := wire.PutAppend(wire.ForMember(id), args, wire.ProtocolOf(t.host.Peers.Link(string(target))))
 	d, err := t.call(target, AppendWait+time.Duration(size/minBytesPerSecond)*time.Second, rpc.KindAppend, request)
 	if err != nil {
 		args.Entries = nil // They must not stay in memory during an outage.

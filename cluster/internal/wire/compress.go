@@ -2,7 +2,6 @@ package wire
 
 import (
 	"encoding/binary"
-	"sync"
 
 	"github.com/klauspost/compress/s2"
 
@@ -21,8 +20,6 @@ const (
 	maxExpansion = 2
 	// minCompressed is the size in bytes below which compression does not pay for its header.
 	minCompressed = 48
-	// maxShared is the maximum size of the data in a LastCompressed, in bytes.
-	maxShared = 1 << 20
 	// fieldBits is the size of a shard.Field in the layout.
 	fieldBits = 2
 )
@@ -34,50 +31,18 @@ type columns struct {
 
 // compressor compresses the data of one message. The zero value is ready for use.
 type compressor struct {
-	last       *LastCompressed // may be nil
-	compressed int             // original bytes so far
+	compressed int // original bytes so far
 }
 
 // compress returns data in compressed form, which is at most one byte longer and must not be modified.
 func (c *compressor) compress(data []byte) []byte {
 	if len(data) >= minCompressed && len(data) <= maxDecompressed-c.compressed {
-		if encoded := c.last.encode(data); encoded != nil {
+		if encoded := split(data).encode(len(data)); encoded != nil {
 			c.compressed += len(data)
 			return encoded
 		}
 	}
 	return append([]byte{0}, data...)
-}
-
-// LastCompressed keeps the entry that a leader has compressed for one follower until the next follower uses it. The zero value
-// is ready, and safe for concurrent use.
-type LastCompressed struct {
-	mu struct {
-		sync.Mutex
-		data    []byte // identified by its address, because the data of an entry is immutable
-		encoded []byte
-	}
-}
-
-// encode returns the result of columns.encode for data, which must not be empty. l may be nil.
-func (l *LastCompressed) encode(data []byte) []byte {
-	if l == nil || len(data) > maxShared {
-		return split(data).encode(len(data))
-	}
-
-	// The followers request an entry at the same time, so one must wait for the other.
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(data) == len(l.mu.data) && &data[0] == &l.mu.data[0] {
-		encoded := l.mu.encoded
-		l.mu.data = nil
-		l.mu.encoded = nil
-		return encoded
-	}
-
-	l.mu.data = data
-	l.mu.encoded = split(data).encode(len(data))
-	return l.mu.encoded
 }
 
 // columnCoder has the state that is carried from field to field.

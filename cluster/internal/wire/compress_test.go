@@ -184,20 +184,6 @@ func TestDecompressedSizeIsLimited(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestEntryIsCompressedOnceForTwoFollowers(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 8))
-	entry, other := scrapePayload(rng, 100), scrapePayload(rng, 100)
-	require.Len(t, other, len(entry))
-
-	var last LastCompressed
-	first := last.encode(entry)
-	require.Same(t, &first[0], &last.encode(entry)[0])
-	require.Nil(t, last.mu.data, "the memory is released")
-
-	last.encode(entry)
-	require.Equal(t, other, Decode(nil).decompress(last.encode(other)))
-}
-
 func TestAppendIsCompressedOnlyForPeersThatSupportIt(t *testing.T) {
 	request := &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ID: []byte("n1@x"), Addr: []byte("n1")},
@@ -208,10 +194,10 @@ func TestAppendIsCompressedOnlyForPeersThatSupportIt(t *testing.T) {
 		},
 	}
 	plain := PutAppendRequest(nil, request)
-	require.Equal(t, plain, PutAppend(nil, request, Protocol{}, nil))
-	require.Equal(t, plain, PutAppend(nil, request, Protocol{Version: 3}, nil))
+	require.Equal(t, plain, PutAppend(nil, request, Protocol{}))
+	require.Equal(t, plain, PutAppend(nil, request, Protocol{Version: 3}))
 
-	compressed := PutAppend(nil, request, Protocol{Version: 4}, nil)
+	compressed := PutAppend(nil, request, Protocol{Version: 4})
 	require.Less(t, len(compressed), len(plain)/2)
 	for _, encoded := range [][]byte{plain, compressed} {
 		d := Decode(encoded)

@@ -57,7 +57,7 @@ func scale(floatBits uint64) (scaled int64, class uint64) {
 
 	half := math.Copysign(0.5, v)
 	for class := uint64(classInteger + 1); class < classDelta; class++ {
-		product := v*scales[class] + half
+		product := float64(v*scales[class]) + half // The conversion prevents a fused operation, which rounds differently.
 		if math.Abs(product) < maxScaled && descale(int64(product), class) == floatBits {
 			return int64(product), class
 		}

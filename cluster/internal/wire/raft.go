@@ -41,14 +41,13 @@ func (d *Decoder) AppendRequest() *raft.AppendEntriesRequest {
 	return r
 }
 
-// PutAppend encodes a request of rpc.KindAppend. It compresses the entries if the receiver supports that. last belongs to
-// the group, and may be nil.
-func PutAppend(dst []byte, r *raft.AppendEntriesRequest, receiver Protocol, last *LastCompressed) []byte {
+// PutAppend encodes a request of rpc.KindAppend. It compresses the entries if the receiver supports that.
+func PutAppend(dst []byte, r *raft.AppendEntriesRequest, receiver Protocol) []byte {
 	if receiver.Version < CompressionVersion || len(r.Entries) == 0 {
 		return PutAppendRequest(dst, r)
 	}
 
-	c := compressor{last: last}
+	var c compressor
 	compressed := *r
 	compressed.Entries = make([]*raft.Log, len(r.Entries))
 	for i, e := range r.Entries {
