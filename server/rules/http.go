@@ -342,14 +342,20 @@ func (a *API) filterOf(args *fasthttp.Args) (f filter, err error) {
 	if typ != "" && typ != "alert" && typ != "record" {
 		return f, bad("type", fmt.Errorf("not supported value %q", typ))
 	}
-	f.alerting, f.recording = typ != "record", typ != "alert"
+
+	f.alerting = typ != "record"
+	f.recording = typ != "alert"
 	if f.bare, err = excludesAlerts(args); err != nil {
 		return f, err
 	}
-	f.names, f.groups, f.files = many(args, "rule_name[]"), many(args, "rule_group[]"), many(args, "file[]")
+
+	f.names = many(args, "rule_name[]")
+	f.groups = many(args, "rule_group[]")
+	f.files = many(args, "file[]")
 	if f.selectors, err = a.selectors(many(args, "match[]")); err != nil {
 		return f, err
 	}
+
 	f.token = string(args.Peek("group_next_token"))
 	limit := string(args.Peek("group_limit"))
 	if f.token != "" && limit == "" {
