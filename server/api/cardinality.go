@@ -19,9 +19,9 @@ import (
 const (
 	// maxTSDBLimit is Prometheus' bound on the lists of status/tsdb.
 	maxTSDBLimit = 10000
-	// censusSpan is how far back status/tsdb counts series, where the request does not say:
-	// Prometheus counts those of its head, which holds about as much.
-	censusSpan = 2 * time.Hour
+	// defaultCardinalitySpan is the time range of status/tsdb if the request has no start. Prometheus counts the series of
+	// its head, which covers about as much.
+	defaultCardinalitySpan = 2 * time.Hour
 )
 
 // stat is a name with a count or a size in bytes.
@@ -44,8 +44,8 @@ type cardinality struct {
 	SeriesByPair   []stat `json:"seriesCountByLabelValuePair"`
 }
 
-// tsdb tells which metrics and labels have the most series and values, so that one finds what
-// to drop. Besides Prometheus' limit it takes match[], start and end.
+// tsdb reports which metrics and labels have the most series and values. In addition to Prometheus' limit, it accepts
+// match[], start and end.
 func (a *API) tsdb(ctx context.Context, f *form) (*answer, error) {
 	limit := 10
 	if s := f.Get("limit"); s != "" {
@@ -57,15 +57,19 @@ func (a *API) tsdb(ctx context.Context, f *form) (*answer, error) {
 			return nil, badData(fmt.Errorf("limit must not exceed %d", maxTSDBLimit))
 		}
 	}
-	now := a.opts.Clock.Now()
-	start, err := f.Time("start", now.Add(-censusSpan))
+
+	end, err := f.Time("end", a.opts.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
-	end, err := f.Time("end", now)
+	start, err := f.Time("start", end.Add(-defaultCardinalitySpan))
 	if err != nil {
 		return nil, err
 	}
+	if end.Before(start) {
+		return nil, badParam(errors.New("end timestamp must not be before start time"), "end")
+	}
+
 	sets, err := f.matchers(a.q.Parser())
 	if err != nil {
 		return nil, badParam(err, "match[]")

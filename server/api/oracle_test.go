@@ -342,6 +342,14 @@ func TestCardinality(t *testing.T) {
 	if want := `"numSeries":4,`; !bytes.Contains(body, []byte(want)) || !bytes.Contains(body, []byte(`"seriesCountByMetricName":[{"name":"up","value":3}]`)) {
 		t.Errorf("%s lacks %s", body, want)
 	}
+
+	_, body = f.ours(t, call{"GET", "status/tsdb?end=2000&match[]=up", ""}.request(t))
+	if want := `"numSeries":3,`; !bytes.Contains(body, []byte(want)) || !bytes.Contains(body, []byte(`"minTime":-5200000,`)) {
+		t.Errorf("without start: %s", body)
+	}
+	if resp, body := f.ours(t, call{"GET", "status/tsdb?start=2000&end=0", ""}.request(t)); resp.StatusCode != 400 {
+		t.Errorf("end before start: %d %s", resp.StatusCode, body)
+	}
 }
 
 func valuesOf(list []any) (out []any) {
