@@ -11,6 +11,7 @@ import (
 
 	"github.com/golang/snappy"
 	"github.com/klauspost/compress/gzip"
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/prompb"
@@ -39,7 +40,7 @@ func serviceSeries(prefix string, first, count int) []labels.Labels {
 		n := (first + i) / serviceMetrics
 		pod := n / 40
 		series[i] = labels.FromStrings(
-			labels.MetricName, fmt.Sprintf("%s_m%d", prefix, (first+i)%serviceMetrics),
+			commonmodel.MetricNameLabel, fmt.Sprintf("%s_m%d", prefix, (first+i)%serviceMetrics),
 			"namespace", fmt.Sprint("team-", pod%7),
 			"pod", fmt.Sprintf("checkout-7d9f8b6c5d-%05x", pod),
 			"method", []string{"GET", "POST"}[n%2],
@@ -63,7 +64,7 @@ func formatValue(series int, t int64) string {
 func joinLabels(ls labels.Labels, format string) string {
 	var parts []string
 	ls.Range(func(l labels.Label) {
-		if l.Name != labels.MetricName {
+		if l.Name != commonmodel.MetricNameLabel {
 			parts = append(parts, fmt.Sprintf(format, l.Name, l.Value))
 		}
 	})
@@ -132,7 +133,7 @@ func expositionOf(timestamp func(t int64) string, trailer string) gridEncoder {
 	return func(g sampleGrid) ([]byte, error) {
 		var body bytes.Buffer
 		for metric := range min(serviceMetrics, len(g.series)) {
-			name := g.series[metric].Get(labels.MetricName)
+			name := g.series[metric].Get(commonmodel.MetricNameLabel)
 			fmt.Fprintf(&body, "# HELP %s A measurement of the requests.\n# TYPE %[1]s gauge\n", name)
 			for i := metric; i < len(g.series); i += serviceMetrics {
 				for _, t := range g.times {
@@ -159,7 +160,7 @@ func influxOf(fields int) gridEncoder {
 				var values []string
 				for i := first; i < first+fields; i++ {
 					var field string
-					measurement, field, _ = strings.Cut(g.series[i].Get(labels.MetricName), "_")
+					measurement, field, _ = strings.Cut(g.series[i].Get(commonmodel.MetricNameLabel), "_")
 					values = append(values, field+"="+formatValue(i, t))
 				}
 				fmt.Fprintf(&body, "%s,%s %s %d\n", measurement, joinLabels(g.series[first], "%s=%s"), strings.Join(values, ","), t*1e6)
@@ -214,7 +215,7 @@ func otlpOf(marshaler pmetric.Marshaler) gridEncoder {
 
 		for metric := range min(serviceMetrics, len(g.series)) {
 			m := scope.Metrics().AppendEmpty()
-			m.SetName(g.series[metric].Get(labels.MetricName))
+			m.SetName(g.series[metric].Get(commonmodel.MetricNameLabel))
 			points := m.SetEmptyGauge().DataPoints()
 			for i := metric; i < len(g.series); i += serviceMetrics {
 				for _, t := range g.times {
@@ -230,7 +231,7 @@ func setPoint(point pmetric.NumberDataPoint, ls labels.Labels, t int64, value fl
 	point.SetTimestamp(pcommon.NewTimestampFromTime(time.UnixMilli(t)))
 	point.SetDoubleValue(value)
 	ls.Range(func(l labels.Label) {
-		if l.Name != labels.MetricName {
+		if l.Name != commonmodel.MetricNameLabel {
 			point.Attributes().PutStr(l.Name, l.Value)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/tsdb"
@@ -173,8 +174,8 @@ func openEmbeddedLibrary(dir string, series []labels.Labels) (library, error) {
 	l := &embeddedLibrary{DB: db}
 	for _, ls := range series {
 		others := ls.Map()
-		delete(others, labels.MetricName)
-		l.samples = append(l.samples, embedded.Sample{Name: ls.Get(labels.MetricName), Labels: others})
+		delete(others, commonmodel.MetricNameLabel)
+		l.samples = append(l.samples, embedded.Sample{Name: ls.Get(commonmodel.MetricNameLabel), Labels: others})
 	}
 	return l, err
 }
