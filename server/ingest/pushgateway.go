@@ -66,24 +66,35 @@ func (r *Request) applyPush(rc *fasthttp.RequestCtx, p *textParams) error {
 		return r.changeGroup()
 	}
 
-	// A failed push leaves the group unchanged, so that no repeat bypasses a scope or a quota.
 	pushTime, err := r.storePush(&rc.Request, p)
 	if err != nil {
-		return err
-	}
-	if pushTime == nil {
-		return r.changeGroup()
+		return r.failPush(err)
 	}
 
-	if r.push != nil {
+	if pushTime != nil && r.push != nil {
 		r.push.Add(pushTime)
 	}
 	if err := r.changeGroup(); err != nil {
-		return err
+		return r.failPush(err)
+	}
+	if pushTime == nil {
+		return nil
 	}
 
 	// This comes last, because a job whose pushes fail must not appear to be healthy.
 	return r.storePushTime(pushTime)
+}
+
+// failPush keeps the group of a failed push from replacing the samples that it has stored. It returns the error for the client.
+func (r *Request) failPush(cause error) error {
+	// After a timeout, another attempt would only delay the error, and the client repeats the push.
+	if r.push == nil || r.stored == 0 || errors.Is(cause, context.DeadlineExceeded) {
+		return cause
+	}
+
+	ctx, cancel := context.WithTimeout(r.Context(), r.h.o.RequestTimeout)
+	defer cancel()
+	return cmp.Or(r.h.o.PushGroups.ApplyFailed(ctx, r.push), cause)
 }
 
 // changeGroup applies the request to its group, if it has one.

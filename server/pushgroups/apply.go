@@ -43,19 +43,29 @@ func (s *Service) Apply(ctx context.Context, p *Push) error {
 	if err != nil {
 		return err
 	}
+	return s.supersedeRepeat(ctx, p.at, next, ended, keys)
+}
 
-	// The repeat for a slot that has begun since the timestamp of the push may have the previous values.
+// supersedeRepeat stores the values that a group got at some time, and the ends of some series, again. That is necessary
+// if a slot has begun since then, because its repeat may have the previous values.
+func (s *Service) supersedeRepeat(ctx context.Context, pushedAt int64, g *group, ended [][]byte, keys keyMapper) error {
 	slot := s.schedule().slotAt(s.now())
-	if slot < p.at {
+	if slot < pushedAt {
 		return nil
 	}
+
 	b := markStale(ended, slot+1)
-	for i := range p.series {
-		if key := keys.storedKey(next, &p.series[i]); key != nil {
-			p.series[i].addTo(b, key, slot+1)
+	for i := range g.series {
+		x := &g.series[i]
+		if x.pushedAt != pushedAt {
+			continue
+		}
+		if key := keys.storedKey(g, x); key != nil {
+			x.addTo(b, key, slot+1)
 		}
 	}
-	_, err = s.append(ctx, b)
+
+	_, err := s.append(ctx, b)
 	return err
 }
 

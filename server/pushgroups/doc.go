@@ -11,7 +11,7 @@
 //  1. A node reads the records for a slot only after every clock has passed that slot.
 //  2. If a slot begins between the timestamp of a change and its commit, the change is stored again just after that slot.
 //
-// A push that fails between the two steps has stored its samples once, and the group continues with its previous values.
+// A push that fails after it has stored samples changes only the values of the series that its group already has (failed.go).
 // A cluster has groups only while all of its members support them (upgrade.go).
 //
 // A Service is safe for concurrent use, and accesses only what its Options supply. A Push is not.

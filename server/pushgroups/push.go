@@ -75,16 +75,9 @@ func NewPush(mode Mode, by Sender, grouping map[string]string, at int64) *Push {
 
 // Add copies the samples of a batch that have the timestamp of the push. Others describe their own time, so they are not repeated.
 func (p *Push) Add(b *model.Batch) {
+	p.addNames(b)
 	if p.tooLarge {
 		return
-	}
-
-	// A histogram or a summary replaces all series of its name, even if it no longer has some of them.
-	for _, m := range b.Metadata {
-		remember(p.names, []byte(m.Metric))
-		for _, suffix := range temporality.FamilySuffixes(m.Type) {
-			remember(p.names, []byte(m.Metric+suffix))
-		}
 	}
 
 	if p.position == nil {
@@ -104,14 +97,8 @@ func (p *Push) Add(b *model.Batch) {
 		p.keys = make([]byte, 0, size)
 	}
 
-	var previousName []byte
 	for i := 0; i < len(b.Series) && !p.tooLarge; i++ {
 		s := &b.Series[i]
-		if name := model.KeyValue(s.Key, commonmodel.MetricNameLabel); !bytes.Equal(name, previousName) {
-			remember(p.names, name)
-			previousName = name
-		}
-
 		keys := p.appendWithGroupingLabels(p.keys, s.Key)
 		key := slices.Clip(keys[len(p.keys):])
 		if x, isCurrent := p.currentValue(b, s); isCurrent {
@@ -120,6 +107,25 @@ func (p *Push) Add(b *model.Batch) {
 			p.put(x)
 		} else {
 			remember(p.timed, key)
+		}
+	}
+}
+
+// addNames records the metrics that a batch replaces.
+func (p *Push) addNames(b *model.Batch) {
+	// A histogram or a summary replaces all series of its name, even if it no longer has some of them.
+	for _, m := range b.Metadata {
+		remember(p.names, []byte(m.Metric))
+		for _, suffix := range temporality.FamilySuffixes(m.Type) {
+			remember(p.names, []byte(m.Metric+suffix))
+		}
+	}
+
+	var previous []byte
+	for i := range b.Series {
+		if name := model.KeyValue(b.Series[i].Key, commonmodel.MetricNameLabel); !bytes.Equal(name, previous) {
+			remember(p.names, name)
+			previous = name
 		}
 	}
 }

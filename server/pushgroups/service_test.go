@@ -309,25 +309,47 @@ func TestFrequentPushesAreNotRepeated(t *testing.T) {
 	require.Len(t, f.Records("rules/push-groups/"), 1)
 }
 
-func TestFailedPushChangesNeitherGroupNorTime(t *testing.T) {
+func TestFailedPushChangesOnlyValues(t *testing.T) {
 	f := newFixture(t)
 	by := sender{team: "a", selector: `{env!="prod"}`}
-	f.pushAs(by, "PUT /metrics/job/a", "m 1\n")
+	f.pushAs(by, "PUT /metrics/job/a", "m 1\nother 1\n")
 	pushed := fmt.Sprintf(`{job="a"} %v`, pushgroups.TimeValue(f.clock.Now().UnixMilli()))
 
-	for _, body := range []string{"m 2\nm{env=\"prod\"} 2\n", "m 3\n" + numberedSeries("large", 10_000)} {
+	for _, c := range []struct{ body, want string }{
+		{"m 2\nadded 2\nm{env=\"prod\"} 2\n", "2"},
+		{"m 3\nadded{a=\"1\",a=\"2\"} 3\n", "3"},
+		{"m 4\n" + numberedSeries("large", 10_000), "4"},
+		{"m 5\nm 6\n", "4"}, // stores nothing
+	} {
 		f.repeatAfter(time.Minute)
-		status, _ := f.sendAs(by, "PUT /metrics/job/a", body)
-		require.Equal(t, 400, status)
+		status, response := f.sendAs(by, "PUT /metrics/job/a", c.body)
+		require.Equal(t, 400, status, response)
+
 		f.repeatAfter(interval)
-		f.expectLasting("m", `m{job="a"} 1`)
+		f.expectLasting("m", `m{job="a"} `+c.want)
+		f.expect("other", `other{job="a"} 1`)
+		f.expect("added or large")
 		f.expect("max_over_time(push_time_seconds[1h])", pushed)
 	}
 
-	// Nor does a group continue with the push of another sender.
-	f.push("POST /api/v1/import/prometheus/metrics/job/a", "m 4\n")
+	// The group does not continue with the push of another sender.
+	f.push("POST /api/v1/import/prometheus/metrics/job/a", "m 7\n")
+	status, _ := f.sendAs(sender{team: "b", selector: `{env!="prod"}`}, "PUT /metrics/job/a", "m 8\nm{env=\"prod\"} 8\n")
+	require.Equal(t, 400, status)
 	f.repeatAfter(interval)
-	f.expectLasting("m", `m{job="a"} 1`)
+	f.expectLasting("m", `m{job="a"} 4`)
+}
+
+// The push is too large to remember the new value, so the group must stop repeating the previous one.
+func TestOversizedPushRestoresNoValue(t *testing.T) {
+	f := newFixture(t)
+	f.push("PUT /metrics/job/a", "m 1\nother 1\n")
+	status, _ := f.sendAs(sender{}, "POST /metrics/job/a", numberedSeries("large", 10_010)+"m 2\n")
+	require.Equal(t, 400, status)
+
+	f.repeatAfter(2 * interval)
+	f.expect("m", `m{job="a"} 2`)
+	f.expectLasting("other", `other{job="a"} 1`)
 }
 
 func TestPushTimeReplacesThatInTheBody(t *testing.T) {
