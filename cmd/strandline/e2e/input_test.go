@@ -119,3 +119,20 @@ func (p *tab) click(selector, text string) {
 		return nil
 	})
 }
+
+// doubleClick clicks an element, waits until a condition is true, and sends the second click of a double click to the
+// same position. The condition describes the worst moment for it, such as when the next row has taken that place.
+func (p *tab) doubleClick(selector, text, between string) {
+	p.t.Helper()
+	p.read(`addEventListener('pointerup', e => window.clickedAt = JSON.stringify({ x: e.clientX, y: e.clientY }), true)`)
+	p.click(selector, text)
+	p.await("the effect of the first click", between)
+
+	var at struct{ X, Y float64 }
+	if err := json.Unmarshal([]byte(p.read(`clickedAt`)), &at); err != nil {
+		p.t.Fatal(err)
+	}
+	for _, kind := range []string{"mousePressed", "mouseReleased"} {
+		p.call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": at.X, "y": at.Y, "button": "left", "clickCount": 2})
+	}
+}

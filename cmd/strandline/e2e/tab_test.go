@@ -19,6 +19,8 @@ type tab struct {
 	ws *websocket.Conn
 	id int
 
+	unloadWarnings int // how often the browser has warned about unsaved work
+
 	cookies func() json.RawMessage // returns the cookies of the tab's browser context
 	// sessions has the origins at which the tab has signed in. It is nil if the tab does not sign in automatically.
 	sessions map[string]bool
@@ -40,7 +42,7 @@ func (p *tab) call(method string, params any) json.RawMessage {
 	return got
 }
 
-// try sends a command and returns its result; events that come meanwhile are of no interest.
+// try sends a command and returns its result. It accepts warnings about unsaved work, and ignores other events.
 func (p *tab) try(method string, params any) (json.RawMessage, error) {
 	p.t.Helper()
 	p.id++
@@ -53,11 +55,15 @@ func (p *tab) try(method string, params any) (json.RawMessage, error) {
 	for {
 		var answer struct {
 			ID     int
+			Method string
 			Result json.RawMessage
 			Error  *struct{ Message string }
 		}
 		if err := p.ws.ReadJSON(&answer); err != nil {
 			p.t.Fatalf("%s: %v", method, err)
+		}
+		if answer.Method == "Page.javascriptDialogOpening" {
+			p.acceptUnloadWarning()
 		}
 		if answer.ID != p.id {
 			continue
@@ -66,6 +72,17 @@ func (p *tab) try(method string, params any) (json.RawMessage, error) {
 			return nil, fmt.Errorf("%s: %s", method, answer.Error.Message)
 		}
 		return answer.Result, nil
+	}
+}
+
+// acceptUnloadWarning leaves the page despite its unsaved work. It does not wait for the response, because the warning
+// blocks another command.
+func (p *tab) acceptUnloadWarning() {
+	p.t.Helper()
+	p.unloadWarnings++
+	accept := map[string]any{"id": 0, "method": "Page.handleJavaScriptDialog", "params": map[string]any{"accept": true}}
+	if err := p.ws.WriteJSON(accept); err != nil {
+		p.t.Fatal(err)
 	}
 }
 

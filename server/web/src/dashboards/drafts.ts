@@ -1,3 +1,4 @@
+import { keepDraft, readDraft } from '../unsaved'
 import type { Dashboard, Panel, Read, Row, Taken } from './model'
 import { columns, place, settle, type Place } from './place'
 
@@ -10,24 +11,12 @@ export interface Draft extends Omit<Read, 'source'> {
 }
 
 // Teams can have dashboards with the same ID.
-const key = (id: string, team: string): string => `strandline dashboard ${id} ${team}`.trimEnd()
+const key = (id: string, team: string): string => `dashboard ${JSON.stringify([id, team])}`
 
-export function draftOf(id: string, team: string): Draft | null {
-  try {
-    const draft = JSON.parse(sessionStorage.getItem(key(id, team)) ?? 'null') as Draft | null
-    return draft && { ...draft, team } // earlier versions did not store the team
-  } catch { // storage is off, or somebody else's
-    return null
-  }
-}
+export const draftOf = (id: string, team: string): Draft | null => readDraft(key(id, team)) as Draft | null
 
-/** Keeps a draft; none: forgets it. */
-export function keep(id: string, team: string, draft: Draft | null): void {
-  try {
-    if (draft) sessionStorage.setItem(key(id, team), JSON.stringify(draft))
-    else sessionStorage.removeItem(key(id, team))
-  } catch { /* it lasts until the page is left */ }
-}
+/** Stores a draft, or deletes it if it is null. A draft that is not changed does not warn before the tab closes. */
+export const keep = (id: string, team: string, draft: Draft | null, changed = true): void => keepDraft(key(id, team), draft, changed)
 
 /** An id for a title. */
 export const idOf = (title: string): string =>

@@ -72,8 +72,8 @@ function DraftButtons({ draft: { id, dashboard: { rows = [] } }, change, undo, r
       go(viewOf(id, `${Math.max(0, rows.length - 1)}.${rows.at(-1)?.panels?.length ?? 0}`))
     }}>Add panel</button>
     <button onClick={() => change(d => (d.rows ??= []).push({ title: 'New row' }))}>Add row</button>
-    <button disabled={!undo} title="Ctrl-Z" onClick={undo}>Undo</button>
-    <button disabled={!redo} title="Ctrl-Shift-Z" onClick={redo}>Redo</button>
+    <button data-repeatable disabled={!undo} title="Ctrl-Z" onClick={undo}>Undo</button>
+    <button data-repeatable disabled={!redo} title="Ctrl-Shift-Z" onClick={redo}>Redo</button>
     {useAddress().searchParams.has('panel') && <button onClick={() => go(viewOf(id))}>Back to dashboard</button>}
   </>
 }
