@@ -1,18 +1,20 @@
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
 import { serverNow } from './clock'
 import { time } from './format'
 import { ago } from './parts'
+import type { Queries } from './queries'
+import { useReportStale } from './stale'
+import { useTick } from './tick'
 
 const maxFreshAge = 120 // seconds
 
 /** Shows the age of the values of a live view if they are not current. */
-export function Age({ at }: { at: number | undefined }): JSX.Element | null {
-  const [, tick] = useState(0)
-  useEffect(() => {
-    const timer = setInterval(() => tick(n => n + 1), 30_000)
-    return () => clearInterval(timer)
-  }, [])
-  if (at === undefined || serverNow() - at <= maxFreshAge) return null
+export function Age({ of: queries }: { of: Queries }): JSX.Element | null {
+  useTick(5000)
+  const at = queries.valuesTime()
+  const isLate = at !== undefined && queries.hasLatePoll()
+  useReportStale(isLate ? at : null)
+
+  if (at === undefined || !isLate && serverNow() - at <= maxFreshAge) return null
   return <p class="note">Values as of {time(at)} ({ago(at)} ago)</p>
 }

@@ -13,6 +13,7 @@ import { preferences } from './preferences'
 import { useQueryShortcut } from './queryshortcut'
 import { Changed } from './bar'
 import { SessionOf, useSession, type Session } from './session'
+import { ReportStale, StaleSince, useStaleValues } from './stale'
 import { withOwnTimes } from './timelink'
 
 type Loader = () => Promise<ComponentType>
@@ -43,12 +44,18 @@ export function App({ session }: { session: Session }): JSX.Element {
   const { loaded, failed } = useLazy(loaders[name]) // outside SignInGate, so that it loads concurrently with the session
   const View = name === 'Explore' ? Explore : loaded
   return <SessionOf value={session}>
-    <Changed value={show}><Finding value={() => find(true)}><SignInGate>
+    <Changed value={show}><StaleValues><Finding value={() => find(true)}><SignInGate>
       <DemoNotice />
       {View ? <View key={JSON.stringify(shown)} />
       : <Page>{failed && <p class="error" role="alert">Failed to load this view. The server may be unreachable or may have been upgraded. Reload the page.</p>}</Page>}
-    </SignInGate><Find open={finding} show={find} /></Finding></Changed>
+    </SignInGate><Find open={finding} show={find} /></Finding></StaleValues></Changed>
   </SessionOf>
+}
+
+/** Passes the times of stale values from the components that poll them to the navigation bar. */
+function StaleValues({ children }: { children: ComponentChildren }): JSX.Element {
+  const { since, report } = useStaleValues()
+  return <ReportStale value={report}><StaleSince value={since}>{children}</StaleSince></ReportStale>
 }
 
 /** Renders views only after the first sign-in, so that they send no unauthorized requests. They stay mounted if the session expires, until a user with another team or scope signs in. */

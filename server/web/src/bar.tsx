@@ -1,5 +1,5 @@
 import { createContext, type JSX } from 'preact'
-import { useContext, useEffect, useState } from 'preact/hooks'
+import { useContext } from 'preact/hooks'
 import { base, useAddress } from './address'
 import { pollInterval } from './client/feed'
 import { serverNow } from './clock'
@@ -10,7 +10,9 @@ import { nameOf, places, placeOf } from './places'
 import { prefer, preferences, type Preferences } from './preferences'
 import { useSession } from './session'
 import { pausedAt, type Span } from './span'
+import { StaleSince } from './stale'
 import { switchTeam } from './team'
+import { useTick } from './tick'
 import { TimePicker, ZonePicker } from './timepicker'
 
 /** The time that a view shows, and how to change it. */
@@ -30,6 +32,7 @@ export function Bar({ time }: { time?: Time }): JSX.Element {
     <TeamPicker />
     <FindButton />
     {time && <TimePicker span={time.span} go={time.go} />}
+    {time?.span.end !== null && <StaleStatus />}
     {time && <LiveStatus {...time} />}
     <PreferenceButtons />
   </header>
@@ -74,22 +77,32 @@ function PreferenceButtons(): JSX.Element {
 
 const pollingHint = `Updating every ${pollInterval} seconds, because the WebSocket connection failed. For immediate updates, make sure that proxies forward WebSockets.`
 
+/** States since when the values of a view without a live time range are stale, if any are. */
+function StaleStatus(): JSX.Element | null {
+  const since = useContext(StaleSince)
+  const { denied } = useSession()
+  return since === null || denied ? null : <span class="stale-status stale" role="status"><span class="dot" />stale since {time(since)}</span>
+}
+
 /** The live status as a dot and a label. A click pauses or resumes live updates. */
 function LiveStatus({ span, newest, go }: Time): JSX.Element | null {
-  const { state } = useSession().live
-  const [, tick] = useState(0)
-  useEffect(() => {
-    if (state.is !== 'reconnecting') return undefined
-    const timer = setInterval(() => tick(n => n + 1), 500)
-    return () => clearInterval(timer)
-  }, [state.is])
-  if (span.end === null && state.is === 'idle') return null
+  const { state, unreachable } = useSession().live
+  const staleSince = useContext(StaleSince)
+  useTick(500, state.is === 'reconnecting')
   if (span.end !== null) return <button class="state paused" title="Resume live updates" onClick={() => go({ ...span, end: null })}><span class="dot" />paused<span class="act">Resume</span></button>
-  let word: string = state.is
-  if (state.is === 'denied') word = 'signed out'
-  if (state.is === 'reconnecting') word = `reconnecting in ${Math.max(0, Math.ceil((state.at - Date.now()) / 1000))} s${newest > 0 ? `, stale since ${time(newest)}` : ''}`
+  if (state.is === 'idle') return <StaleStatus />
+
+  // A working connection does not prove that all values are current.
+  const since = unreachable && newest > 0 ? newest : staleSince
+  const stale = since === null ? '' : `stale since ${time(since)}`
+  const label = (): string => {
+    if (state.is === 'denied') return 'signed out'
+    if (state.is !== 'reconnecting') return stale || state.is
+    return `reconnecting in ${Math.max(0, Math.ceil((state.at - Date.now()) / 1000))} s${stale && `, ${stale}`}`
+  }
+
   const title = `${state.is === 'polling' ? `${pollingHint}\n` : ''}Pause live updates and fix the time range in the URL`
-  return <button class={`state ${state.is.replace(' ', '-')}`} title={title} onClick={() => go(pausedAt(span, Math.floor(newest > 0 ? newest : serverNow())))}>
-    <span class="dot" />{word}
+  return <button class={`state ${state.is.replace(' ', '-')}${stale && ' stale'}`} title={title} onClick={() => go(pausedAt(span, Math.floor(newest > 0 ? newest : serverNow())))}>
+    <span class="dot" />{label()}
   </button>
 }

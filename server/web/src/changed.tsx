@@ -5,8 +5,8 @@ import { matcherHelp, parseMatchers } from './alerts/silences'
 import { commonLabels, familyFilter, formatBefore, formatValue, operatorOf, queryOf, remarkOf, selectorOf, type Change, type Changes } from './changerows'
 import { duration, time } from './format'
 import { matcher } from './matchers'
+import { useLoaded } from './polled'
 import { keyOf } from './result'
-import { errorMessage } from './server'
 import { useSession } from './session'
 import { Spark } from './spark'
 import { Name } from './tables'
@@ -26,24 +26,16 @@ function parseFilter(text: string): string | null {
 /** Requests the changes. While it loads, result is the previous one. */
 function useChanges({ range, end, changesFilter }: FixedView): { result: Result | null, error: string, isLoading: boolean } {
   const { server } = useSession()
-  const [state, setState] = useState<ReturnType<typeof useChanges>>({ result: null, error: '', isLoading: true })
-  useEffect(() => {
-    const selector = parseFilter(changesFilter)
-    if (selector === null) {
-      setState({ result: null, error: matcherHelp, isLoading: false })
-      return undefined
-    }
-    const abort = new AbortController()
+  const selector = parseFilter(changesFilter)
+  const load = async (signal: AbortSignal): Promise<Result> => {
     const start = end - range
-    setState(previous => ({ ...previous, error: '', isLoading: true }))
-    server.answer('changes', { start: String(start), end: String(end), 'match[]': selector }, abort.signal).then(
-      ({ data, warnings = [] }) => setState({ result: { data: data as Changes, warnings, start, end }, error: '', isLoading: false }),
-      (e: unknown) => {
-        if (!abort.signal.aborted) setState({ result: null, error: errorMessage(e), isLoading: false })
-      })
-    return () => abort.abort()
-  }, [end, range, changesFilter])
-  return state
+    const { data, warnings = [] } = await server.answer('changes', { start: String(start), end: String(end), 'match[]': selector ?? '' }, signal)
+    return { data: data as Changes, warnings, start, end }
+  }
+  const { data, error, loading } = useLoaded(selector === null ? null : load, [end, range, selector], 0)
+
+  const failure = selector === null ? matcherHelp : error
+  return failure === '' ? { result: data, error: '', isLoading: loading } : { result: null, error: failure, isLoading: false }
 }
 
 /** Lists the metrics that changed in the time range, most significant first. Each can be added to the graph. */

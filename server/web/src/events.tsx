@@ -1,9 +1,8 @@
-import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { alertSource, begins, joined, loadEvents, reloadInterval, serviceLabelOf, without, type Event, type EventSource } from './eventsource'
 import { plural, time } from './format'
+import { useLoaded } from './polled'
 import { compare, keyOf } from './result'
-import { errorMessage } from './server'
 import { useSession } from './session'
 import type { Span } from './span'
 import { Name } from './tables'
@@ -30,37 +29,25 @@ const builtInSources: EventSource[] = [
   },
 ]
 
-/** Asks for alerts that began, restarts and new versions, the newest first; anew each quarter of a minute while it is live. */
-export function useEvents(wanted: boolean, span: Span, sources = builtInSources): { events: Event[], error: string } {
+const noEvents: Event[] = []
+
+/** Loads the starts of alerts, restarts and new versions, the newest first. They are polled while the time range is live. */
+export function useEvents(wanted: boolean, span: Span, sources = builtInSources): { events: Event[], error: string, loading: boolean } {
   const { server } = useSession()
-  const [found, set] = useState<{ events: Event[], error: string }>({ events: [], error: '' })
-  useEffect(() => {
-    if (!wanted) {
-      set({ events: [], error: '' })
-      return undefined
-    }
-    const abort = new AbortController()
-    const ask = async (): Promise<void> => {
-      const answers = await Promise.all(sources.map(s => loadEvents(server, s, span, abort.signal)))
-      set({ events: joined(answers.flat()).sort((a, b) => b.at - a.at), error: '' })
-    }
-    const again = (): void => void ask().catch((e: unknown) => {
-      if (!abort.signal.aborted) set({ events: [], error: errorMessage(e) })
-    })
-    again()
-    const timer = span.end === null ? setInterval(() => document.hidden || again(), 1000 * reloadInterval) : 0
-    return () => {
-      clearInterval(timer)
-      abort.abort()
-    }
-  }, [wanted, span.range, span.end, sources])
-  return found
+  const load = async (signal: AbortSignal): Promise<Event[]> => {
+    const found = await Promise.all(sources.map(s => loadEvents(server, s, span, signal)))
+    return joined(found.flat()).sort((a, b) => b.at - a.at)
+  }
+  const { data, error, loading } = useLoaded(wanted ? load : null, [span.range, span.end, sources], span.end === null ? 1000 * reloadInterval : 0)
+
+  // After a failure, the events of another time range or source must not stay.
+  return { events: loading && error !== '' ? noEvents : data ?? noEvents, error, loading }
 }
 
 /** Lists the events that are marked in the graph. */
-export function Events({ events, error }: { events: Event[], error: string }): JSX.Element {
+export function Events({ events, error, loading }: { events: Event[], error: string, loading?: boolean }): JSX.Element {
   if (error !== '') return <p class="error" role="alert">{error}</p>
-  if (events.length === 0) return <p class="note">No alerts, restarts or version changes in this time range.</p>
+  if (events.length === 0) return <p class="note">{loading ? 'Loading events…' : 'No alerts, restarts or version changes in this time range.'}</p>
   const { differ } = compare(events.map(e => e.labels))
   const namesOf = (e: Event): string[] => [...new Set([serviceLabelOf(e) ?? [], events.length > 1 ? differ : Object.keys(e.labels).sort(), e.varying ?? []].flat())]
   return <table class="events">

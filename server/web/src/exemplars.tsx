@@ -3,8 +3,8 @@ import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { serverNow } from './clock'
 import { detailed, time } from './format'
+import { useLoaded } from './polled'
 import { number, type Labels } from './result'
-import { errorMessage } from './server'
 import { useSession } from './session'
 import type { Span } from './span'
 import { unitOfBuckets } from './suggest'
@@ -27,35 +27,20 @@ function thin(all: Exemplar[], interval: number): Exemplar[] {
   return [...highest.values()].sort((a, b) => a.time - b.time)
 }
 
-function useExemplars(queries: string[], { range, end }: Span): { shown: Exemplar[], total: number, error: string } | null {
-  const { server, denied } = useSession()
-  const [state, set] = useState<ReturnType<typeof useExemplars>>(null)
-  useEffect(() => {
-    const abort = new AbortController()
-    let timer = 0
-    const load = async (query: string): Promise<Exemplar[]> => {
-      const to = end ?? serverNow()
-      const { data } = await server.answer('query_exemplars', { query, start: String(to - range), end: String(to) }, abort.signal, true)
-      const unit = unitOfBuckets(query)
-      return (data as Data ?? []).flatMap(s => s.exemplars.map(e => ({ series: s.seriesLabels, labels: e.labels, time: e.timestamp, value: number(e.value), unit })))
-    }
-    const poll = async (): Promise<void> => {
-      try {
-        const all = (await Promise.all(queries.map(load))).flat()
-        set({ shown: thin(all, range / slots), total: all.length, error: '' })
-      } catch (e) {
-        if (!abort.signal.aborted) set({ shown: [], total: 0, error: errorMessage(e) })
-      }
-      if (end === null && !abort.signal.aborted) timer = setTimeout(() => void poll(), Math.max(refresh, 1000 * range / slots))
-    }
-    set(null)
-    void poll()
-    return () => {
-      abort.abort()
-      clearTimeout(timer)
-    }
-  }, [queries.join('\n'), range, end, denied])
-  return state
+function useExemplars(queries: string[], { range, end }: Span): { state: { shown: Exemplar[], total: number } | null, error: string } {
+  const { server } = useSession()
+  const loadOne = async (query: string, signal: AbortSignal): Promise<Exemplar[]> => {
+    const to = end ?? serverNow()
+    const { data } = await server.answer('query_exemplars', { query, start: String(to - range), end: String(to) }, signal, true)
+    const unit = unitOfBuckets(query)
+    return (data as Data ?? []).flatMap(s => s.exemplars.map(e => ({ series: s.seriesLabels, labels: e.labels, time: e.timestamp, value: number(e.value), unit })))
+  }
+
+  const { data, error, loading } = useLoaded(async signal => {
+    const all = (await Promise.all(queries.map(query => loadOne(query, signal)))).flat()
+    return { shown: thin(all, range / slots), total: all.length }
+  }, [queries.join('\n'), range, end], end === null ? Math.max(refresh, 1000 * range / slots) : 0)
+  return { state: loading ? null : data, error }
 }
 
 /** Connects a graph to its exemplars: the graph calls `drawn` after every redraw. */
@@ -63,7 +48,7 @@ export interface Overlay { plot: uPlot | null, drawn: () => void }
 
 /** Places a button for each exemplar on a graph, and shows the labels of the selected one. */
 export function Exemplars({ queries, span, overlay }: { queries: string[], span: Span, overlay: Overlay }): JSX.Element {
-  const state = useExemplars(queries, span)
+  const { state, error } = useExemplars(queries, span)
   const [selected, select] = useState<Exemplar | null>(null)
   const details = useRef<HTMLParagraphElement>(null)
   const markers = useMemo(() => (state?.shown ?? []).map(e => {
@@ -96,8 +81,8 @@ export function Exemplars({ queries, span, overlay }: { queries: string[], span:
     if (selected) details.current?.scrollIntoView({ block: 'nearest' })
   }, [selected])
 
+  if (error !== '') return <p class="error" role="alert">Failed to load exemplars: {error}</p>
   if (!state) return <p class="note">Loading exemplars…</p>
-  if (state.error !== '') return <p class="error" role="alert">Failed to load exemplars: {state.error}</p>
   if (state.total === 0) return <p class="note">No exemplars in this time range. Prometheus sends them only if <code>send_exemplars</code> is enabled.</p>
   if (!selected) return <p class="note">Click a diamond to see its exemplar.{state.shown.length < state.total && ` Showing the highest per interval: ${state.shown.length} of ${state.total.toLocaleString('en')}.`}</p>
   return <p class="exemplar-details" role="status" ref={details}>

@@ -95,7 +95,7 @@ function Contents(): JSX.Element {
   const frame = useMemo(() => view.before > 0 ? beside(queries.frame, earlier.frame, view.before) : queries.frame, [queries.frame, earlier.frame, view.before])
   const slots = useMemo(() => colours.assign(frame.rows), [frame])
   const rows = useMemo(() => shownOf(frame.rows, view.picked), [frame, view.picked])
-  const { events, error } = useEvents(view.events, view)
+  const { events, error, loading } = useEvents(view.events, view)
   const plan = useMemo((): Plan | undefined => {
     const marks = view.limits.flatMap(value => value === null ? [] : [{ value, colour: '--bad' }])
     if (marks.length + events.length === 0) return undefined
@@ -164,10 +164,10 @@ function Contents(): JSX.Element {
           overlay.drawn()
         }} />)}
     {view.show === 'graph' && view.exemplars && !empty && <Exemplars queries={stepped.filter(q => q.trim() !== '')} span={view} overlay={overlay} />}
-    {view.end === null && <Age at={queries.valuesTime()} />}
+    {view.end === null && <Age of={queries} />}
     {view.show === 'graph' && pointed?.at && <Nearest frame={frame} queries={view.queries} slots={slots} index={pointed.index} at={pointed.at} />}
     {!empty && view.changes && view.end !== null && <Changed view={{ ...view, end: view.end }} show={show} />}
     {!empty && <Legend live={view.end === null} frame={frame} queries={view.queries} slots={slots} picked={view.picked} pointed={view.show === 'values' ? null : pointed?.index ?? null} before={beforeName(view.before)} choose={picked => show({ ...view, picked })} />}
-    {graphed && view.events && <Events events={events} error={error} />}
+    {graphed && view.events && <Events events={events} error={error} loading={loading} />}
   </Page>
 }

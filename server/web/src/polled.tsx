@@ -1,84 +1,67 @@
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { serverNow } from './clock'
 import { time } from './format'
+import { ago } from './parts'
+import { Poll, type Interval, type Load } from './poll'
 import { useServer } from './ruleview'
-import { errorMessage, type Params, type Server } from './server'
-import { useSession, type Session } from './session'
+import type { Params } from './server'
+import { useSession } from './session'
+import { useReportStale } from './stale'
+import { useTick } from './tick'
 
-/** What the server said last, and how it fares since. */
-export interface Polled<T> {
+/** The latest value of a poll, and its state. */
+interface Latest<T> {
   data: T | null
-  warnings: string[]
-  infos: string[]
   at: number // time of the response, in milliseconds on the server's clock
-  error: string // why nothing newer came
+  error: string // why data is not current: the request has failed, or has missed its deadline
   again: () => void
 }
 
-const backoff = 20 // minimum pause after a request, as a multiple of its duration
-const maxStatusPause = 30_000 // ms; a status is slow when a node is overloaded or down, which is when it must be current
+export interface Loaded<T> extends Latest<T> {
+  loading: boolean // data is null, or belongs to earlier inputs
+}
 
-/** Repeats a request at an interval while the tab is visible, and less often if the server responds slowly. */
-class Poll {
-  data: unknown = null
-  warnings: string[] = []
-  infos: string[] = []
-  at = 0
-  error = ''
-  private timer = 0
-  private abort = new AbortController()
-  private ended = false
-  private readonly leave: () => void
+export interface Polled<T> extends Latest<T> {
+  warnings: string[]
+  infos: string[]
+}
 
-  constructor(private readonly session: Session, private readonly server: Server, readonly path: string, private readonly params: Params, private readonly every: number,
-    private readonly untilSuccess: boolean, private readonly changed: () => void) {
-    let refused = session.denied
-    this.leave = session.listen(() => {
-      if (refused && !session.denied) this.again()
-      refused = session.denied
+/**
+ * Keeps a value current: see Poll. Everything that the UI loads repeatedly, except for graphs, must use this hook. When the
+ * inputs change, the previous value stays until the new one arrives. Nothing is loaded while load is null.
+ */
+export function useLoaded<T>(load: Load<T> | null, inputs: unknown[], interval: Interval<T>): Loaded<T> {
+  const session = useSession()
+  const [, redraw] = useState(0)
+  const previous = useRef<Poll<T> | null>(null)
+  const poll = useMemo(() => {
+    previous.current = new Poll(load, interval, { changed: () => redraw(n => n + 1), failed: e => session.judge(e) }, previous.current)
+    return previous.current
+  }, [load === null, ...inputs])
+
+  useEffect(() => {
+    let wasDenied = session.denied
+    let wasUnreachable = session.live.unreachable
+    const stopListening = session.listen(() => {
+      const hasSignedIn = wasDenied && !session.denied
+      const hasRecovered = wasUnreachable && !session.live.unreachable
+      wasDenied = session.denied
+      wasUnreachable = session.live.unreachable
+      if (hasSignedIn || hasRecovered && poll.error !== '') poll.again()
     })
-    document.addEventListener('visibilitychange', this.seen)
-  }
+    document.addEventListener('visibilitychange', poll.resume)
+    poll.again()
 
-  readonly again = (): void => {
-    clearTimeout(this.timer)
-    this.abort.abort()
-    if (!this.ended && this.path !== '') void this.ask()
-  }
-
-  close(): void {
-    this.ended = true
-    this.leave()
-    document.removeEventListener('visibilitychange', this.seen)
-    this.again()
-  }
-
-  private repeats(): boolean {
-    return this.every > 0 && (!this.untilSuccess || this.error !== '')
-  }
-
-  private readonly seen = (): void => {
-    if (!document.hidden && this.repeats() && serverNow() * 1000 - this.at > this.every) this.again()
-  }
-
-  private async ask(): Promise<void> {
-    const abort = this.abort = new AbortController()
-    const begun = performance.now()
-    try {
-      const { data, warnings, infos } = await this.server.answer(this.path, this.params, abort.signal, 'query' in this.params) // an expression can be too long for a URL
-      Object.assign(this, { data, warnings: warnings ?? [], infos: infos ?? [], at: serverNow() * 1000, error: '' })
-    } catch (e) {
-      if (abort.signal.aborted) return
-      this.session.judge(e)
-      this.error = errorMessage(e)
+    return () => {
+      stopListening()
+      document.removeEventListener('visibilitychange', poll.resume)
+      poll.close()
     }
-    this.changed()
-    const pause = Math.min(backoff * (performance.now() - begun), 'query' in this.params ? Infinity : maxStatusPause)
-    if (this.repeats()) this.timer = setTimeout(() => {
-      if (!document.hidden) this.again()
-    }, Math.max(this.every, pause))
-  }
+  }, [poll])
+  useReportStale(poll.stale ? poll.at / 1000 : null)
+
+  const { data, at, error, again } = poll
+  return { data, at, error, again, loading: !poll.loaded }
 }
 
 /**
@@ -86,22 +69,15 @@ class Poll {
  * one request, and an empty path none. When the parameters change, the previous data stays until the response arrives.
  */
 export function usePolled<T>(path: string, params: Params = {}, every = 5000, untilSuccess = false): Polled<T> {
-  const session = useSession()
   const server = useServer()
-  const [, redraw] = useState(0)
+  const post = 'query' in params // an expression can be too long for a URL
+  const load = async (signal: AbortSignal) => ({ path, ...await server.answer(path, params, signal, post) })
   const key = JSON.stringify([path, params, every, untilSuccess, server.ruleView])
-  const before = useRef<Poll | null>(null)
-  const poll = useMemo(() => {
-    const next = new Poll(session, server, path, params, every, untilSuccess, () => redraw(n => n + 1))
-    if (before.current?.path === path) Object.assign(next, { data: before.current.data, at: before.current.at })
-    return before.current = next
-  }, [key])
-  useEffect(() => {
-    poll.again()
-    return () => poll.close()
-  }, [poll])
-  const { data, warnings, infos, at, error, again } = poll
-  return { data: data as T | null, warnings, infos, at, error, again }
+  const { data: response, at, error, again, loading } = useLoaded(path === '' ? null : load, [key], untilSuccess && every > 0 ? () => 0 : every)
+
+  if (response?.path !== path) return { data: null, warnings: [], infos: [], at: 0, error, again }
+  const { warnings = [], infos = [] } = loading ? {} : response
+  return { data: response.data as T | null, warnings, infos, at, error, again }
 }
 
 /** An instant query at the time end, or repeatedly at the current time. A live view can have an end, if it uses $__range. */
@@ -112,10 +88,15 @@ export function useInstantQuery<T>({ query, end, live }: InstantQuery, limit: nu
   return usePolled<T>('query', { query, limit: String(limit), ...end === null ? {} : { time: String(end) } }, live ? 5000 : 0, end !== null)
 }
 
-/** Shows the error and warnings of a polled request, and the age of the data if it is stale. */
-export function PollStatus({ on }: { on: Polled<unknown> }): JSX.Element {
+/** Shows the error and warnings of a poll, and the age of its data if that is stale. The tables that follow it are then dimmed. */
+export function PollStatus({ on: { error, at, warnings = [] } }: { on: { error: string, at: number, warnings?: string[] } }): JSX.Element {
+  const isStale = error !== '' && at > 0
+  useTick(1000, isStale)
   return <>
-    {on.error !== '' && <p class="error" role="alert">{on.at > 0 && `Showing data as of ${time(on.at / 1000)}. `}{on.error}</p>}
-    {on.warnings.map(w => <p key={w} class="note warning">{w}</p>)}
+    {error !== '' && <p class={isStale ? 'error late' : 'error'} role="alert">
+      {/* A screen reader would otherwise repeat the alert every second. */}
+      {isStale && <>Showing data as of {time(at / 1000)}<span aria-hidden="true"> ({ago(at / 1000)} ago)</span>. </>}{error}
+    </p>}
+    {warnings.map(w => <p key={w} class="note warning">{w}</p>)}
   </>
 }

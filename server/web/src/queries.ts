@@ -2,7 +2,7 @@ import { day, runsOf, stepTimes } from './calendar'
 import { Feed, type QueryError } from './client/feed'
 import type { Failure } from './client/repairs'
 import { maxSteps } from './client/time'
-import { rest, sleep } from './client/wait'
+import { rest, sleep, visible } from './client/wait'
 import { clock, serverNow } from './clock'
 import { Extremes, isDense, maxBandSeries, plainSelector } from './extremes'
 import { duration, time, type Unit } from './format'
@@ -10,7 +10,7 @@ import { defaultInterval } from './interval'
 import { LastSamples } from './lastsample'
 import { limit } from './limit'
 import { assemble, Result, type Frame, type Labels, type Matrix, type Sample, type Series } from './result'
-import { errorMessage, ServerError, truncationWarning, type Server } from './server'
+import { errorMessage, isOutage, ServerError, truncationWarning, type Server } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
 import { spanStart, stepOf, type Span } from './span'
@@ -31,6 +31,7 @@ export interface Pane {
   result: Result
   ready: boolean // something came
   error: string
+  retrying?: boolean // the error is that of a fixed range, whose request is repeated
   hint: Hint | null // why there is nothing
   warnings: string[] // of range queries
   instantWarnings: string[]
@@ -90,6 +91,8 @@ export interface Options {
 
 const leastWait = 5 // seconds between two requests for what is not pushed
 
+const maxRetryPause = 30 // seconds
+
 const maxFreshStep = 60 // seconds; with a longer step, the newest step is too old to count as the current value
 const [minWarningsInterval, maxWarningsInterval] = [300, 1800] // seconds between instant queries that only look for warnings
 
@@ -128,7 +131,7 @@ export class Queries {
     let unreachable = session.live.unreachable
     this.leave = session.listen(() => {
       const outageEnded = unreachable && !session.live.unreachable
-      if (refused && !session.denied || this.options.until && outageEnded) this.again()
+      if (refused && !session.denied || outageEnded && this.panes.some(p => p.retrying)) this.again()
       if (outageEnded && this.span.end === null) {
         for (const p of this.panes) p.asked = Date.now() // the queries did not run during the outage
       }
@@ -164,6 +167,7 @@ export class Queries {
   /** Cancels a running query. */
   end(pane: Pane): void {
     pane.stop()
+    pane.retrying = false
     this.fail(pane, 'Query canceled. Press Enter to run it again.')
   }
 
@@ -183,6 +187,11 @@ export class Queries {
 
     // An exact total keeps growing after the end of an anchored range, where it has no point of its own.
     return Math.max(last, this.frameLatest)
+  }
+
+  /** Reports whether a polled query has missed its newest step. The connection reports that for the steps that are pushed. */
+  hasLatePoll(): boolean {
+    return !this.options.localDays && this.panes.some(({ feed }) => feed?.ready && feed.polling && feed.behind)
   }
 
   private start(query: string, key: string, timed?: TimedQuery): Pane {
@@ -284,21 +293,19 @@ export class Queries {
     }
   }
 
-  /** Loads steps, and shows the result or the error. */
-  private async fetch(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<void> {
-    const error = await this.load(pane, from, to, signal).then(() => null, errorMessage)
-    if (signal.aborted) return
-    if (error === null) this.came(pane)
-    else this.fail(pane, error)
-  }
-
-  /** Loads a fixed range. If it stands for a live view, a failure is retried. */
+  /** Loads a fixed range. It retries after an outage, and after any failure if the range stands for a live view. */
   private async fetchFixed(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<void> {
-    for (let failures = 0; !signal.aborted; failures++) {
-      const begun = performance.now()
-      await this.fetch(pane, from, to, signal)
-      if (pane.error === '' || !this.options.until) return
-      await rest(leastWait * 2 ** failures, begun, signal)
+    for (let failures = 0; ; failures++) {
+      const failure = await this.load(pane, from, to, signal).then(() => null, (error: unknown) => ({ error }))
+      if (signal.aborted) return
+
+      pane.retrying = failure !== null && (Boolean(this.options.until) || isOutage(failure.error))
+      if (failure) this.fail(pane, errorMessage(failure.error))
+      else this.came(pane)
+      if (!pane.retrying) return
+
+      await sleep(1000 * Math.min(leastWait * 2 ** failures, maxRetryPause), signal)
+      await visible()
     }
   }
 
@@ -318,6 +325,8 @@ export class Queries {
       const last = this.options.until ?? (end === null || end > now && end - range < now ? now : end) // a fixed range can end in the future
       const at = follows ? Math.max(last, now) : last
       if (end !== null && !follows && this.isStep(at)) return
+
+      let isRetried = false
       try {
         const answer = await this.server.answer('query', { query: pane.timed?.at(at, true) ?? pane.query, time: String(at), ...!coarse && { limit: '1' } }, signal, true)
         const data = answer.data as Instant
@@ -325,13 +334,15 @@ export class Queries {
         if (coarse && !this.isStep(at)) result.putLatest(at, valuesOf(data, result))
       } catch (e) {
         if (e instanceof DOMException && e.name === 'AbortError') return
+        isRetried = coarse && isOutage(e)
         if (coarse) pane.instantWarnings = [`Failed to load the latest value: ${errorMessage(e)}`]
       }
       if (coarse || pane.instantWarnings.length > 0) this.draw()
-      if (end !== null && !follows) return
+      if (end !== null && !follows && !isRetried) return
+
       // Viewers share the evaluation of a live query, but not these requests, so they are as rare as possible.
       const interval = coarse ? maxFreshStep : pane.instantWarnings.length > 0 ? minWarningsInterval : Math.min(minWarningsInterval * 2 ** round, maxWarningsInterval)
-      await rest(follows ? leastWait : interval, begun, signal)
+      await rest(follows || isRetried ? leastWait : interval, begun, signal)
     }
   }
 

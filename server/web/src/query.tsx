@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { serverNow } from './clock'
 import { Editor } from './editor'
@@ -8,6 +8,7 @@ import { exploreLimit } from './limit'
 import { emptyNotice, warningsOf, type Pane } from './queries'
 import { useSession } from './session'
 import type { Span } from './span'
+import { useTick } from './tick'
 
 interface Props {
   letter: string
@@ -51,12 +52,7 @@ export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, 
 function QueryStats({ pane, live, end }: { pane: Pane | undefined, live: boolean, end: (p: Pane) => void }): JSX.Element | null {
   const connection = useSession().live
   const running = pane !== undefined && pane.query.trim() !== '' && !pane.ready && pane.error === ''
-  const [, tick] = useState(0)
-  useEffect(() => {
-    if (!running) return undefined
-    const timer = setInterval(() => tick(n => n + 1), 500)
-    return () => clearInterval(timer)
-  }, [running])
+  useTick(500, running)
   if (!pane || pane.query.trim() === '' || pane.error !== '') return null
   const since = Math.floor((Date.now() - pane.asked) / 1000)
   if (running && live && connection.unreachable) return <span class="warning">Waiting for the server, which is unreachable.</span>

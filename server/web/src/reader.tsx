@@ -1,11 +1,11 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, useAddress } from './address'
 import { Markdown } from './dashboards/markdown'
 import { useVariant } from './embedded'
-import { groupsOf, manualLink, readManual, type ManualPage } from './manual'
+import { groupsOf, manualLink, readManual } from './manual'
 import { Page } from './page'
-import { errorMessage } from './server'
+import { useLoaded } from './polled'
 import { useSession } from './session'
 
 /** A link between pages is one to another file; those to the source lead nowhere here. */
@@ -18,17 +18,11 @@ function leads(url: string): string {
 export function Reader(): JSX.Element {
   const session = useSession()
   const p = useAddress().searchParams
-  const [pages, set] = useState<ManualPage[]>([])
-  const [error, fail] = useState('')
+  const { data, error } = useLoaded(() => readManual(session.server), [], 0)
+  const pages = data ?? []
   const { full, embedded } = useVariant()
   const name = p.get('page') ?? ''
   const page = pages.find(x => x.name === name)
-  useEffect(() => {
-    readManual(session.server).then(set, (e: unknown) => {
-      session.judge(e)
-      fail(errorMessage(e))
-    })
-  }, [session.denied])
   useEffect(() => {
     document.title = `${page?.title ?? 'Manual'} – Strandline`
     if (page) document.getElementById(p.get('at') ?? '')?.scrollIntoView()

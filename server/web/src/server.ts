@@ -143,6 +143,10 @@ export class Server {
 /** Reports whether an error means that the server wants other credentials. */
 export const denied = (e: unknown): boolean => e instanceof ServerError && (e.status === 401 || e.status === 403)
 
+/** Reports whether a request has failed because the server is down, starting or overloaded, so that it can succeed later. */
+export const isOutage = (e: unknown): boolean =>
+  e instanceof TypeError || e instanceof ServerError && (e.kind === 'unavailable' || e.kind === '' && e.status >= 500)
+
 /** Returns the message to show for a failed request. fetch reports network errors as TypeError. */
 export const errorMessage = (e: unknown): string =>
   e instanceof ServerError ? e.message : e instanceof TypeError ? 'The server is unreachable.' : String(e)

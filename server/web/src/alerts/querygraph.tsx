@@ -97,7 +97,7 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
       {thresholds.length > 0 && <li><span class="dashes" /> {limitsLabel}: {thresholds.map(v => full(v, unit)).join(', ')}</li>}
       {periods.length > 0 && <li><svg width="20" height="12" aria-hidden="true"><rect width="20" height="12" fill={shadeColor} /></svg> {periodsLabel}</li>}
     </ul>}
-    {span.end === null && <Age at={queries.valuesTime()} />}
+    {span.end === null && <Age of={queries} />}
     {!names && !hideLegend && <Legend live={span.end === null} frame={frame} queries={texts} slots={slots} picked={picked} pointed={pointed?.index ?? null} before="" choose={choose} />}
   </div>
 }

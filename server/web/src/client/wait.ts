@@ -1,4 +1,5 @@
 const pauseFactor = 20 // minimum pause after a repeated request, as a multiple of its duration
+const maxSlowPause = 60_000 // ms; one slow response must not stop the updates for many minutes
 const quotaPauses = [1, 1, 2, 2] // seconds before each repetition of a request that has exceeded a quota
 
 /** Waits for a number of milliseconds, or until the signal is aborted. */
@@ -19,7 +20,7 @@ export const visible = (): Promise<unknown> => new Promise(requestAnimationFrame
 
 /** Waits between two requests: for a number of seconds, longer if the request that started at `begun` was slow, and while the page is hidden. */
 export async function rest(seconds: number, begun: number, signal: AbortSignal): Promise<void> {
-  await sleep(Math.max(1000 * seconds, pauseFactor * (performance.now() - begun)), signal)
+  await sleep(Math.max(1000 * seconds, Math.min(pauseFactor * (performance.now() - begun), maxSlowPause)), signal)
   await visible()
 }
 

@@ -12,7 +12,7 @@ import { Budget } from './budget'
 import { Differences } from './differences'
 import { Problems, useServerHealth, useSilences } from './health'
 import { Jobs } from './jobs'
-import { Nodes } from './nodes'
+import { Nodes, OtherNodes } from './nodes'
 import { backupSummary } from './objectstore'
 import { Quotas } from './quotas'
 import { RemoteWrite } from './remotewrite'
@@ -53,22 +53,22 @@ function Verdict({ of: { state, headline, detail, advisesBackup } }: { of: Safet
 
 /** The safety of the data, problems, nodes, shards, queries and limits. */
 function ServerStatus({ address, show, top }: { address: URL, show: Show, top: JSX.Element }): JSX.Element {
-  const { settings, runtime, status, pair, storesMetrics, ownSelector, health, found, safety } = useServerHealth(useSilences())
+  const { settings, runtime, status, pair, storesMetrics, ownSelector, health, found, safety, failedCheck } = useServerHealth(useSilences())
   const version = useVersion()
   const { full } = useVariant()
   const me = settings.data?.['cluster-node'] ?? ''
   const backup = backupSummary(health.objectStore)
   return <Page>
     <Verdict of={safety} />
-    <PollStatus on={settings} />
-    <PollStatus on={status} />
+    <PollStatus on={failedCheck ?? status} />
+    {status.error !== '' && status.data && <OtherNodes status={status.data} />}
     <Problems found={found} />
     {runtime && settings.data && <p class="note">
       {me !== '' && `Connected to ${me}: `}Strandline {version} on {runtime.hostname}, {plural(runtime.GOMAXPROCS, 'core')}, uptime {ago(Date.parse(runtime.startTime) / 1000)} (started {time(Date.parse(runtime.startTime) / 1000)}).
     </p>}
     {pair && <Standby status={pair} />}
     {backup !== '' && <p class="note">{backup}</p>}
-    {full && settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={storesMetrics} ownSelector={ownSelector} standby={isStandby(pair)} />}
+    {full && settings.data && (me === '' || status.data) && <Nodes status={status.data} stale={status.error !== ''} name={runtime?.hostname ?? ''} health={health} stores={storesMetrics} ownSelector={ownSelector} standby={isStandby(pair)} />}
     {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
     {status.data?.split && <SplitProgress split={status.data.split} />}

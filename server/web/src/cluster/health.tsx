@@ -45,6 +45,7 @@ export interface ServerHealth {
   health: Health
   found: Problem[]
   safety: Safety
+  failedCheck: Polled<unknown> | undefined // a failed or late check without which the state of the data is unknown
 }
 
 /**
@@ -105,16 +106,17 @@ export function useServerHealth(silences: Polled<Silences>): ServerHealth {
   const failed = checks.find(c => c.error !== '')
   if (failed) found.push({ what: 'Some health checks failed, so there may be other problems.', remedy: failed.error })
 
-  const essential = [settings, own, ...me === '' ? [] : [status]]
+  const essential = [...me === '' ? [] : [status], own, settings]
+  const failedCheck = essential.find(c => c.error !== '')
   const safety = safetyOf({
     health,
     status: status.data,
     problems: found.length,
-    checks: essential.some(c => c.error !== '') ? 'failed' : [...essential, ...checks].every(c => c.data !== null || c.error !== '') ? 'done' : 'running',
+    checks: failedCheck ? 'failed' : [...essential, ...checks].every(c => c.data !== null || c.error !== '') ? 'done' : 'running',
     hasPeerMetrics: storesMetrics && now.data !== null && now.error === '',
     needsBackup: settings.data?.['backup-dir'] === '' && health.objectStore.age.size === 0 && pair.data?.peerURL === undefined,
   })
-  return { settings, runtime: runtime.data, status, pair: pair.data, storesMetrics, ownSelector, health, found, safety }
+  return { settings, runtime: runtime.data, status, pair: pair.data, storesMetrics, ownSelector, health, found, safety, failedCheck }
 }
 
 export function Problems({ found }: { found: Problem[] }): JSX.Element | null {

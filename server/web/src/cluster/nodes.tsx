@@ -6,7 +6,7 @@ import { Queries } from '../queries'
 import type { Row } from '../result'
 import { useSession } from '../session'
 import { Spark } from '../spark'
-import { inZoneOrder, type Node, type Status } from './status'
+import { inZoneOrder, webHostOf, type Node, type Status } from './status'
 import { span, type Health } from './problems'
 
 const figures = [
@@ -45,10 +45,10 @@ function stateOf(node: Node): string {
   return state === 'member' ? 'up' : state
 }
 
-interface NodesProps { status: Status | null, name: string, health: Health, stores: boolean, ownSelector: string, standby: boolean }
+interface NodesProps { status: Status | null, stale: boolean, name: string, health: Health, stores: boolean, ownSelector: string, standby: boolean }
 
 /** The status and resource usage of each node. A standalone server has one row. */
-export function Nodes({ status, name, health, stores, ownSelector, standby }: NodesProps): JSX.Element {
+export function Nodes({ status, stale, name, health, stores, ownSelector, standby }: NodesProps): JSX.Element {
   const figure = useFigures(ownSelector)
   const nodes: { key: string, name: string, node?: Node }[] = status ? inZoneOrder(status.nodes).map(node => ({ key: node.name, name: node.name, node })) : [{ key: '', name }]
   const note = !stores && <p class="note">This server does not store its own metrics because {standby ? 'it is a standby' : <><code>self-scrape-interval</code> is 0</>}.</p>
@@ -64,13 +64,31 @@ export function Nodes({ status, name, health, stores, ownSelector, standby }: No
       {status && <th scope="col" class="number">Replicas</th>}
     </tr></thead>
     <tbody>{nodes.map(({ key, name, node }) => <tr key={key} class={node && !node.answers ? 'away' : ''}>
-      <th scope="row"><b>{name}</b> {node && <State is={node.answers && causesOf(node).length === 0 ? 'ok' : 'error'} word={stateOf(node)} />}{node?.zone && <i> · zone {node.zone}</i>}</th>
+      <th scope="row"><b>{name}</b> {node && <NodeState node={node} stale={stale} />}{node?.zone && <i> · zone {node.zone}</i>}</th>
       {figures.map((f, i) => <td key={f.name}><Figure row={standby ? undefined : figure(key, i)} unit={f.unit} query={f.query(ownSelector)} /></td>)}
       <td title={exact(health.free.get(key) ?? null)}>{short(health.free.get(key) ?? null, 'bytes')}{health.full.has(key) && <i> full in {span(health.full.get(key) ?? 0)}</i>}</td>
       {node && <td>{node.leads}</td>}
       {node && <td>{plural(node.replicas, 'shard')}{node.bytes > 0 && <i>, {short(node.bytes, 'bytes')}</i>}</td>}
     </tr>)}</tbody>
   </table>{note}</div>
+}
+
+function NodeState({ node, stale }: { node: Node, stale: boolean }): JSX.Element {
+  if (stale) return <State is="unknown" />
+  return <State is={node.answers && causesOf(node).length === 0 ? 'ok' : 'error'} word={stateOf(node)} />
+}
+
+const maxAlternatives = 5
+
+/** Suggests the nodes that were running when the connected node last reported the status. */
+export function OtherNodes({ status }: { status: Status }): JSX.Element | null {
+  const others = inZoneOrder(status.nodes).filter(n => n.answers && n.name !== status.node).slice(0, maxAlternatives)
+  if (others.length === 0) return null
+
+  return <p class="other-nodes">
+    This page gets its data from {status.node}. To see the current state, open it on another node:{' '}
+    {others.map((n, i) => <span key={n.name}>{i > 0 && ', '}{webHostOf(n) === '' ? n.name : <a href={`//${webHostOf(n)}/cluster`}>{n.name}</a>}</span>)}.
+  </p>
 }
 
 /** A value with its sparkline, which starts at the first sample. */

@@ -32,7 +32,7 @@ const attention = (problems: number): string => `${plural(problems, 'problem nee
 /** Returns the most severe finding about the data. It calls the data safe only after all checks have returned. */
 export function safetyOf(evidence: Evidence): Safety {
   const { health, status, checks } = evidence
-  if (checks === 'failed') return { state: 'unknown', headline: 'The state of the data is unknown', detail: 'The health checks have failed.' }
+  if (checks === 'failed') return { state: 'unknown', headline: 'The state of the data is unknown', detail: 'The health checks have failed or timed out.' }
 
   if (affectedNodes(health.withheld).length > 0) {
     return { state: 'failing', headline: 'A deletion waits for confirmation', detail: 'The retention settings would delete a large share of the samples.' }

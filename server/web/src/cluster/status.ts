@@ -31,7 +31,8 @@ export interface Split { shards: number, from: number, target: number, next: num
 
 export interface Node {
   name: string
-  address: string
+  address: string // of the cluster port
+  http?: string // the address on which it listens for HTTP
   state: string
   answers: boolean
   waits?: string
@@ -71,6 +72,12 @@ export const moveError = ({ error = '', waiting }: Move): string => waiting ? ''
 /** Sorts nodes by zone and name, so that n10 follows n9. */
 export const inZoneOrder = (nodes: Node[]): Node[] =>
   nodes.toSorted((a, b) => (a.zone ?? '').localeCompare(b.zone ?? '') || a.name.localeCompare(b.name, 'en', { numeric: true }))
+
+/** Returns the host and port of a node's web UI, or '' if they are unknown. A node that listens on all interfaces has the host of its cluster port. */
+export function webHostOf({ http = '', address }: Pick<Node, 'http' | 'address'>): string {
+  const port = /^(?:0\.0\.0\.0|\[::\])?(:\d+)$/.exec(http)?.[1]
+  return port === undefined ? http : address.replace(/:\d+$/, port)
+}
 
 /** Reports whether a group has no leader, and too few reachable voters to elect one. */
 export function lacksQuorum({ leader, members }: Shard): boolean {

@@ -166,7 +166,7 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name, narro
   return <>
     {failed.length > 0 && notes}
     <Warnings panes={asked} />
-    {board.span.end === null && <Age at={queries.valuesTime()} />}
+    {board.span.end === null && <Age of={queries} />}
     <TruncationNotice panes={asked} />
     {sampling !== '' && <p class="note sampling">{sampling}</p>}
     {drawn < all.length && <RankingNotice drawn={drawn} total={all.length} ranking={ranking} choose={to => go(`dashboards?${new URLSearchParams([...[...address].filter(([key]) => key !== `rank-${id}`), [`rank-${id}`, to]]).toString()}`)} />}

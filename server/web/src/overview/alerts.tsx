@@ -14,7 +14,7 @@ import { InRuleView, viewOfRule } from '../ruleview'
 import { useSession } from '../session'
 import type { Span } from '../span'
 import { affordableGraph, type Incident } from './incidents'
-import { useLoaded } from './loaded'
+import { useLoadedIn } from './loaded'
 
 const maxGraphs = 4
 const maxListed = 10 // rules
@@ -75,7 +75,7 @@ function AlertGraph({ incident, span, zoom }: Props & { incident: Incident }): J
   const { server } = useSession()
   const { from: { rule }, lead } = incident
   const [requested, request] = useState(false)
-  const { value, error } = useLoaded<Condition[]>({
+  const { data: value, error } = useLoadedIn<Condition[]>({
     load: (period, signal) => affordableGraph(server, incident, period, signal),
     pause: () => costRefresh,
   }, span, '')

@@ -11,11 +11,12 @@ import { secondsOr } from '../dashboards/variables'
 import { plural } from '../format'
 import { useOwnMatchers } from '../ownseries'
 import { Palette } from '../palette'
+import type { Loaded } from '../polled'
 import { useSession } from '../session'
 import { putSpan, zoomed, type Span } from '../span'
 import { maxSeries } from './cost'
 import { discover, type Discovery, type Placed, type Preview } from './discovery'
-import { useLoaded } from './loaded'
+import { useLoadedIn } from './loaded'
 import '../dashboards/style.css'
 
 const slowRefresh = 60_000 // ms
@@ -31,10 +32,10 @@ interface Props {
 }
 
 /** Searches for the dashboards that have data, and again whenever the key changes. */
-export function useDiscovery(span: Span, key: string): { value: Discovery | null, error: string } {
+export function useDiscovery(span: Span, key: string): Loaded<Discovery> {
   const { server, team } = useSession()
   const ownFilters = useOwnMatchers()?.map(m => `${m.name}|${m.type}|${m.value}`)
-  return useLoaded<Discovery>(ownFilters ? {
+  return useLoadedIn<Discovery>(ownFilters ? {
     load: (period, signal) => discover({ server, team, ownFilters, period, signal }),
     pause: found => found.withData.length === 0 ? fastRefresh : slowRefresh,
   } : null, span, JSON.stringify([key, ownFilters]))

@@ -59,7 +59,7 @@ export function Overview(): JSX.Element {
 
   const arrivals = useArrivals()
   const dashboards = useDiscovery(span, String(arrivals?.isEmpty === true))
-  const lacksDashboard = dashboards.value?.withData.every(isBuiltIn) === true
+  const lacksDashboard = dashboards.data?.withData.every(isBuiltIn) === true
 
   const newest = useRef(0)
   const reportNewest = (t: number): void => { newest.current = Math.max(newest.current, t) }
@@ -79,12 +79,12 @@ export function Overview(): JSX.Element {
       <SilentSenders of={silent} />
       <FiringAlerts incidents={incidents} span={span} zoom={zoom} />
       <div class="risks">
-        <SLOsAtRisk objectives={objectives} />
+        <SLOsAtRisk objectives={objectives} status={<PollStatus on={slos} />} />
         {targets.down > 0 && <TargetsDown count={targets.down} />}
       </div>
       {arrivals?.isEmpty && <SendData />}
       {arrivals && arrivals.names.length > 0 && lacksDashboard && <SomeMetrics names={arrivals.names} />}
-      <Dashboards found={dashboards.value} error={dashboards.error} span={span} zoom={zoom} reportNewest={reportNewest} />
+      <Dashboards found={dashboards.data} error={dashboards.error} span={span} zoom={zoom} reportNewest={reportNewest} />
     </div>
   </Page>
 }

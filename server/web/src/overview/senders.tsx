@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import { plural, time } from '../format'
 import { matcher } from '../matchers'
 import { graphOf, Since } from '../parts'
-import { usePolled, type Polled } from '../polled'
+import { PollStatus, usePolled, type Polled } from '../polled'
 import type { Labels } from '../result'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
@@ -35,6 +35,7 @@ export function SilentSenders({ of }: { of: Polled<Silent> }): JSX.Element | nul
       <h2>Silent senders</h2>
       {!showsAll && senders.length > maxListed && <button onClick={() => showAll(true)}>Show all {senders.length.toLocaleString('en')}</button>}
     </div>
+    <PollStatus on={of} />
     {senders.slice(0, showsAll ? undefined : maxListed).map(s => <Row key={s.id} sender={s} dismissed={of.again} />)}
   </section>
 }

@@ -12,7 +12,7 @@ const pageOf = (o: Objective): string =>
   base + linkTo({ ...parseView(new URL('http://page/alerts')), tab: 'objectives', open: sloKey(o), range: initialRangeOf(o) })
 
 /** Lists the SLOs that are at risk, if there are any. */
-export function SLOsAtRisk({ objectives }: { objectives: Objective[] }): JSX.Element | null {
+export function SLOsAtRisk({ objectives, status }: { objectives: Objective[], status: JSX.Element }): JSX.Element | null {
   const risky = atRisk(objectives)
   if (risky.length === 0) return null
 
@@ -22,6 +22,7 @@ export function SLOsAtRisk({ objectives }: { objectives: Objective[] }): JSX.Ele
       <h2>SLOs at risk</h2>
       <a href={`${base}alerts?show=objectives`}>All SLOs{omitted > 0 && ` (${omitted} more at risk)`}</a>
     </div>
+    {status}
     <table>
       <thead><tr><th scope="col">SLO</th><th scope="col">State</th><th scope="col">Error budget remaining</th><th scope="col" class="number wide">Burn rate (1h)</th></tr></thead>
       <tbody>{risky.slice(0, maxListed).map(o => <tr key={sloKey(o)}>

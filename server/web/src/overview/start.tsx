@@ -4,7 +4,7 @@ import { useVariant } from '../embedded'
 import { manualLink } from '../manual'
 import { useSession } from '../session'
 import type { Span } from '../span'
-import { useLoaded } from './loaded'
+import { useLoadedIn } from './loaded'
 import { hasOnlyOwnMetrics, userMetrics } from './summary'
 
 const maxNames = 1000 // more than the server has itself
@@ -19,7 +19,7 @@ export interface Arrivals { names: string[], isEmpty: boolean }
 /** Finds out whether the server receives any data in the user's scope. It returns null until that is known. */
 export function useArrivals(): Arrivals | null {
   const { server } = useSession()
-  return useLoaded<Arrivals>({
+  return useLoadedIn<Arrivals>({
     load: async ({ start }, signal) => {
       const values = async (label: string, limit: number): Promise<string[]> =>
         await server.ask(`label/${label}/values`, { start: String(start), limit: String(limit) }, signal) as string[]
@@ -27,7 +27,7 @@ export function useArrivals(): Arrivals | null {
       return { names: userMetrics(names), isEmpty: hasOnlyOwnMetrics(names, jobs) }
     },
     pause: ({ isEmpty }) => isEmpty ? waitingRefresh : slowRefresh,
-  }, lastHour, '').value
+  }, lastHour, '').data
 }
 
 /** Explains how to send data to a server that receives none. */

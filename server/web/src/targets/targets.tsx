@@ -24,10 +24,11 @@ export function Targets(): JSX.Element {
   const names = usePolled<{ scrapePools: string[] }>('scrape_pools', {}, slowRefresh)
   const active = usePolled<TargetList>('targets', { state: 'active' })
   const dropped = usePolled<TargetList>(scoped ? '' : 'targets', { state: 'dropped' }, slowRefresh)
-  const objects = usePolled<KubernetesObject[]>(full && !scoped ? 'kubernetes/objects' : '').data ?? []
+  const kubernetes = usePolled<KubernetesObject[]>(full && !scoped ? 'kubernetes/objects' : '')
+  const objects = kubernetes.data ?? []
   const pools = useMemo(() => poolsOf(names.data?.scrapePools ?? [], active.data?.activeTargets ?? [], dropped.data), [names.data, active.data, dropped.data])
   return <Page>
-    <PollStatus on={[active, names, dropped].find(p => p.error !== '') ?? active} />
+    <PollStatus on={[active, names, dropped, kubernetes].find(p => p.error !== '') ?? active} />
     {objects.length > 0 && <Objects objects={objects} />}
     {active.data && pools.length > 0 && <List pools={pools} />}
     {embedded && <p>This embedded server scrapes no targets. It stores the metrics of its program, and accepts remote write.</p>}
