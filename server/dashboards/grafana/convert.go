@@ -2,11 +2,14 @@ package grafana
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"regexp"
 	"strings"
+	"unicode"
 
 	"github.com/prometheus/common/model"
 
@@ -145,18 +148,27 @@ func (c *converter) dashboard(d object) {
 	}
 }
 
-var notInID = regexp.MustCompile(`[^A-Za-z0-9]+`)
+var (
+	notInID   = regexp.MustCompile(`[^A-Za-z0-9]+`)
+	usableUID = regexp.MustCompile(`^[A-Za-z0-9][\w-]*$`)
+)
 
-// idOf proposes an id: the one that links of other dashboards have, or the title.
+// idOf proposes an ID: the UID, which the links of other dashboards use, or one that is derived from the title.
 func idOf(uid, title string) string {
-	if uid == "" || strings.Trim(uid, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_") != "" || strings.ContainsAny(uid[:1], "-_") {
-		uid = strings.Trim(notInID.ReplaceAllString(strings.ToLower(title), "-"), "-")
+	id := uid
+	if !usableUID.MatchString(uid) {
+		id = strings.Trim(notInID.ReplaceAllString(strings.ToLower(title), "-"), "-")
+
+		// An ID has only ASCII characters, so titles in other scripts would all get the same one.
+		if id == "" || strings.ContainsFunc(title, func(r rune) bool { return r > unicode.MaxASCII && unicode.IsLetter(r) }) {
+			return fmt.Sprintf("%.55s-%08x", cmp.Or(id, "imported"), crc32.ChecksumIEEE([]byte(uid+title)))
+		}
 	}
-	uid = uid[:min(len(uid), 64)]
-	if uid == "" || uid == "import" {
+
+	if id == "import" { // the path of another route
 		return "imported"
 	}
-	return uid
+	return id[:min(len(id), 64)]
 }
 
 // timeRange converts the start of a time range to a duration or, if it depends on the calendar, to a relative time.

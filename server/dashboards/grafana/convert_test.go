@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/dashboards"
 )
@@ -146,5 +147,27 @@ func TestCopies(t *testing.T) {
 	_, err = Convert([]byte(`{"title": "x", "elements": {"x": {"spec": {"data": {"spec": {"queries": [{"spec": {"query": {"spec": {"expr": "` + expr + `"}}}}]}}}}}, "layout": {"spec": {"items": [` + items + `]}}}`))
 	if err == nil || !strings.Contains(err.Error(), "larger than 1 MiB") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestProposedIDs(t *testing.T) {
+	proposed := func(uid, title string) string {
+		t.Helper()
+		d, err := Convert(fmt.Appendf(nil, `{"uid": %q, "title": %q, "panels": []}`, uid, title))
+		require.NoError(t, err)
+		require.Regexp(t, `^[A-Za-z0-9][\w-]{0,63}$`, d.ID)
+		return d.ID
+	}
+	require.Equal(t, "a_B-1", proposed("a_B-1", "Серверы"))
+	require.Equal(t, "my-hosts", proposed("-x", "My hosts!"))
+	require.Equal(t, "imported", proposed("", "Import"))
+
+	titles := map[string]string{}
+	long := strings.Repeat("a", 80)
+	for _, title := range []string{"Серверы", "Базы данных", "服务器", "Серверы 1", "Базы 1", "🔥", "🌊", long + "я", long + "ю"} {
+		id := proposed("", title)
+		require.NotContains(t, titles, id, title)
+		require.Equal(t, id, proposed("", title), "a second import must find the first")
+		titles[id] = title
 	}
 }
