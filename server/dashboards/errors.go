@@ -20,9 +20,9 @@ var (
 	// ErrTooMany: there are as many stored dashboards as may be. 422.
 	ErrTooMany = errors.New("limit of 500 stored dashboards reached: delete some, or provision them as files in the directory given by the dashboards setting")
 	// ErrNotFound: there is no such dashboard. 404.
-	ErrNotFound = errors.New("no such dashboard; list dashboards with GET /api/v1/dashboards")
+	ErrNotFound = errors.New("no such dashboard: check its ID, or restore it if it was deleted")
 	// errNoVersion means that the history does not have the requested version. 404.
-	errNoVersion = errors.New("no such dashboard version; list versions with GET /api/v1/dashboard_versions?dashboard=ID")
+	errNoVersion = errors.New("no such dashboard version: it may have been deleted from the history")
 	// ErrChanged: somebody else has saved or deleted it meanwhile. 409.
 	ErrChanged = errors.New("this dashboard was changed by someone else after you opened it: reload it, or save yours under another ID")
 	// ErrExists: it was to be a new one. 409.

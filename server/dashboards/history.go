@@ -1,12 +1,15 @@
 package dashboards
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/internal/versioned"
 )
@@ -14,6 +17,7 @@ import (
 // pastVersion is a version of a stored dashboard that was replaced or deleted.
 type pastVersion struct {
 	versioned.Entry
+	Team      string     `json:"team,omitempty"`      // that has stored it
 	Dashboard *Dashboard `json:"dashboard,omitempty"` // only if this version was requested
 }
 
@@ -26,9 +30,24 @@ func (s *teamService) versions(id string) ([]pastVersion, error) {
 	entries, err := s.set.Versions(id)
 	list := make([]pastVersion, len(entries))
 	for i, e := range entries {
-		list[i].Entry = e
+		list[i] = pastVersion{Entry: e, Team: s.team}
 	}
 	return list, err
+}
+
+// deletedOfAllTeams returns the last version of the deleted dashboards of every team, newest first.
+func (s *teamService) deletedOfAllTeams() ([]pastVersion, error) {
+	all := []pastVersion{}
+	for _, team := range append(s.otherTeams(teamPrefix+historyPrefix), s) {
+		list, err := team.versions("")
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, list...)
+	}
+
+	slices.SortStableFunc(all, func(a, b pastVersion) int { return cmp.Compare(b.Replaced, a.Replaced) })
+	return all, nil
 }
 
 // readVersion returns a list of one earlier version, with its dashboard.
@@ -42,17 +61,26 @@ func (s *teamService) readVersion(id, version string) ([]pastVersion, error) {
 		return nil, err
 	}
 	d, err := Parse("", text)
-	return []pastVersion{{e, d}}, err
+	return []pastVersion{{Entry: e, Team: s.team, Dashboard: d}}, err
 }
 
 // serveHistory lists earlier versions, or returns the one that the parameter version selects.
-func (s *teamService) serveHistory(rc *fasthttp.RequestCtx) (err error) {
+func (s *teamService) serveHistory(rc *fasthttp.RequestCtx) error {
 	id := string(rc.QueryArgs().Peek("dashboard"))
+	version := string(rc.QueryArgs().Peek("version"))
+	allTeams, err := routing.Params{Request: rc}.Bool("all_teams")
+	if err != nil {
+		return err
+	}
+
 	var list []pastVersion
-	if version := string(rc.QueryArgs().Peek("version")); version == "" {
-		list, err = s.versions(id)
-	} else {
+	switch {
+	case version != "":
 		list, err = s.readVersion(id, version)
+	case id == "" && allTeams && auth.ManagesAllTeams(rc):
+		list, err = s.deletedOfAllTeams()
+	default:
+		list, err = s.versions(id)
 	}
 	if err != nil {
 		return historyError(err)

@@ -176,7 +176,7 @@ func (s *teamService) servePut(rc *fasthttp.RequestCtx) error {
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
 	id := routing.PathValue(rc)
-	shared, err := requestedSharing(rc)
+	shared, err := s.requestedSharing(rc, id)
 	if err != nil {
 		return err
 	}

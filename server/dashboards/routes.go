@@ -64,7 +64,7 @@ func (s *Service) Routes() []routing.Route {
 			Methods: []string{"GET"}, Path: historyPath,
 			Summary: "List the earlier versions of a dashboard, get one of them, or list deleted dashboards",
 			Role:    auth.Editor, Scoped: true, Group: "dashboards",
-			Params:   "dashboard version team",
+			Params:   "dashboard version team all_teams",
 			Response: routing.Schema{Name: "DashboardVersions", Value: historyResponse{}},
 			Handler:  s.forTeam((*teamService).serveHistory),
 		},

@@ -41,16 +41,33 @@ func (s *teamService) setShared(ctx context.Context, id string, rev uint64, shar
 }
 
 // requestedSharing returns the parameter shared, or nil if a request keeps the current setting.
-func requestedSharing(rc *fasthttp.RequestCtx) (*bool, error) {
+func (s *teamService) requestedSharing(rc *fasthttp.RequestCtx, id string) (*bool, error) {
 	params := routing.Params{Request: rc, RawBody: true}
 	if params.Get("shared") == "" {
 		return nil, nil
 	}
-	if !auth.ManagesAllTeams(rc) {
+	shared, err := params.Bool("shared")
+	if err != nil {
+		return nil, err
+	}
+
+	// An editor who restores a dashboard can keep what an admin has decided, but cannot change it.
+	allowed := auth.ManagesAllTeams(rc) || shared && s.wasLastShared(id)
+	if !allowed {
 		return nil, errSharing
 	}
-	shared, err := params.Bool("shared")
-	return &shared, err
+	return &shared, nil
+}
+
+// wasLastShared reports whether a dashboard is shared or, if it was deleted, whether it was shared at that time.
+func (s *teamService) wasLastShared(id string) bool {
+	s.catchUp() // An admin may have stopped sharing it on another node.
+	if _, exists := s.set.Get(id); exists {
+		return s.isShared(id)
+	}
+
+	versions, err := s.set.Versions(id)
+	return err == nil && len(versions) > 0 && versions[0].Shared
 }
 
 // saveAndShare is save, and also shares the dashboard or stops sharing it unless shared is nil.
@@ -93,15 +110,12 @@ func (s *Service) readableByAll(rc *fasthttp.RequestCtx) *teamService {
 // scope, and otherwise the shared ones.
 func (s *teamService) ofOtherTeams(request context.Context) (list []entry) {
 	isAdmin := auth.ManagesAllTeams(request)
-	keyPrefix := sharePrefix
-	if isAdmin {
-		keyPrefix = ""
+	keyPrefix := teamPrefix + prefix
+	if !isAdmin {
+		keyPrefix = sharePrefix + keyPrefix
 	}
-	for _, team := range s.teamsWithRecords(keyPrefix) {
-		other := s.ofTeam(team)
-		if other.set.Prefix == s.set.Prefix {
-			continue
-		}
+
+	for _, other := range s.otherTeams(keyPrefix) {
 		for _, e := range other.stored() {
 			if isAdmin || e.Shared {
 				list = append(list, e)
@@ -111,10 +125,10 @@ func (s *teamService) ofOtherTeams(request context.Context) (list []entry) {
 	return list
 }
 
-// teamsWithRecords returns "" and the teams that have a record whose key is keyPrefix followed by the key of a dashboard.
-func (s *Service) teamsWithRecords(keyPrefix string) []string {
+// otherTeams returns the services of the other teams whose name follows keyPrefix in the key of a record. The clients
+// without a team count as one of them.
+func (s *teamService) otherTeams(keyPrefix string) (others []*teamService) {
 	teams := []string{""}
-	keyPrefix += teamPrefix + prefix
 	for _, r := range s.o.Store.Records(keyPrefix) {
 		escaped, _, _ := strings.Cut(strings.TrimPrefix(r.Key, keyPrefix), "/")
 		if team, err := url.PathUnescape(escaped); err == nil {
@@ -122,5 +136,11 @@ func (s *Service) teamsWithRecords(keyPrefix string) []string {
 		}
 	}
 	slices.Sort(teams)
-	return slices.Compact(teams)
+
+	for _, team := range slices.Compact(teams) {
+		if other := s.ofTeam(team); other.set.Prefix != s.set.Prefix {
+			others = append(others, other)
+		}
+	}
+	return others
 }

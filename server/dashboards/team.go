@@ -34,8 +34,12 @@ type teamService struct {
 // withSet returns the service for the tables and key prefixes in set.
 func (s *Service) withSet(set versioned.Set) *teamService {
 	set.Store = s.o.Store
-	set.Describe = func(r *model.Record, e *versioned.Entry) { e.Title = fmt.Sprintf("%.200s", storedEntry(r).Title) }
-	return &teamService{Service: s, set: set}
+	service := &teamService{Service: s, set: set}
+	service.set.Describe = func(r *model.Record, e *versioned.Entry) {
+		e.Title = fmt.Sprintf("%.200s", storedEntry(r).Title)
+		e.Shared = service.isShared(e.ID)
+	}
+	return service
 }
 
 // teamSet returns the tables and key prefixes of a team.

@@ -104,3 +104,51 @@ func TestSharingWithAllTeams(t *testing.T) {
 	require.Empty(t, storedTitles(guest))
 	guest.ask(403, "GET", "/d?team=shop", "")
 }
+
+func TestAdminListsDeletedDashboardsOfAllTeams(t *testing.T) {
+	f := newFixture(t)
+	admin := f.as(auth.Admin, "", "")
+	shop := f.as(auth.Editor, "shop", `{a="1"}`)
+	for title, owner := range map[string]*fixture{"Fleet": admin, "Shop": shop, "Bank": f.as(auth.Editor, "bank/eu", "")} {
+		owner.ask(200, "PUT", "/d", "title: "+title)
+		owner.ask(200, "DELETE", "/d", "")
+	}
+	deleted := func(f *fixture) (list []string) {
+		for _, v := range f.request(200, "GET", historyPath+"?all_teams=true", "").Data.Versions {
+			list = append(list, v.Title+" "+v.Team)
+		}
+		return list
+	}
+
+	require.ElementsMatch(t, []string{"Fleet ", "Shop shop", "Bank bank/eu"}, deleted(admin))
+	require.ElementsMatch(t, deleted(admin), deleted(f.as(auth.Admin, "shop", "")))
+	require.Equal(t, []string{"Fleet"}, admin.pastTitles(""))
+	require.Equal(t, []string{"Shop shop"}, deleted(shop))
+	require.Equal(t, []string{"Shop shop"}, deleted(f.as(auth.Admin, "shop", `{a="1"}`)))
+}
+
+func TestRestoreKeepsSharing(t *testing.T) {
+	f := newFixture(t)
+	admin := f.as(auth.Admin, "", "")
+	shop := f.as(auth.Editor, "shop", `{a="1"}`)
+	guest := f.as(auth.Read, "", `{a="2"}`)
+	deleteShop := func() (wasShared bool) {
+		shop.ask(200, "DELETE", "/d", "")
+		guest.ask(403, "GET", "/d?team=shop", "")
+		return shop.request(200, "GET", historyPath, "").Data.Versions[0].Shared
+	}
+
+	shop.ask(403, "PUT", "/d?shared=true", "title: Shop")
+	admin.ask(200, "PUT", "/d?team=shop&shared=true", "title: Shop")
+	require.True(t, deleteShop())
+	f.as(auth.Editor, "bank", "").ask(403, "PUT", "/d?shared=true", "title: Bank")
+	version := shop.ask(200, "PUT", "/d?shared=true", "title: Shop").Data.Version
+	guest.ask(200, "GET", "/d?team=shop", "")
+	shop.ask(403, "PUT", "/d?shared=false&version="+version, "title: Shop")
+
+	// The earlier versions were shared, but the last decision of an admin counts.
+	admin.ask(200, "PUT", "/d?team=shop&shared=false&version="+version, "title: Private")
+	shop.ask(403, "PUT", "/d?shared=true", "title: Private")
+	require.False(t, deleteShop())
+	shop.ask(403, "PUT", "/d?shared=true", "title: Private")
+}

@@ -27,8 +27,9 @@ type Entry struct {
 	Version  string `json:"version"`
 	Title    string `json:"title"`
 	Author   string `json:"author,omitempty"`
-	Saved    int64  `json:"saved,omitempty"` // Unix time; zero if unknown
-	Replaced int64  `json:"replaced"`        // Unix time of the save or deletion that ended it
+	Shared   bool   `json:"shared,omitempty"` // a dashboard was shared with all teams
+	Saved    int64  `json:"saved,omitempty"`  // Unix time; zero if unknown
+	Replaced int64  `json:"replaced"`         // Unix time of the save or deletion that ended it
 }
 
 func (s *Set) historyKey(id string, rev uint64) string {
