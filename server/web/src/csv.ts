@@ -34,9 +34,26 @@ function field(cell: Cell): string {
 /** Encodes rows as in RFC 4180. */
 export const toCSV = (rows: Cell[][]): string => rows.map(row => row.map(field).join(',') + '\r\n').join('')
 
+/** A series in a file. source names its query. */
+export interface Column { name: string, source: string, labels: Labels, values: (number | null)[] }
+
+/** Returns the names of columns. Equal names get their query, and if that is not enough, their labels. */
+function distinctNames(columns: Column[]): string[] {
+  const qualify = (names: string[], detail: (column: Column) => string, join: (name: string, detail: string) => string): string[] => {
+    const details = new Map<string, Set<string>>()
+    columns.forEach((c, i) => details.set(names[i] ?? '', (details.get(names[i] ?? '') ?? new Set<string>()).add(detail(c))))
+    return columns.map((c, i) => {
+      const name = names[i] ?? ''
+      return details.get(name)?.size === 1 ? name : join(name, detail(c))
+    })
+  }
+  const withQueries = qualify(columns.map(c => c.name), c => c.source, (name, source) => `${source}: ${name}`)
+  return qualify(withQueries, c => selector(c.labels), (name, labels) => `${name} ${labels}`.trimEnd())
+}
+
 /** Returns a header and one row per timestamp, with exact values and times in UTC. */
-export const timeTable = (times: number[], series: { name: string, values: (number | null)[] }[]): Cell[][] =>
-  [['Time', ...series.map(s => s.name)], ...times.map((t, i) => [new Date(t * 1000), ...series.map(s => s.values[i] ?? null)])]
+export const timeTable = (times: number[], columns: Column[]): Cell[][] =>
+  [['Time', ...distinctNames(columns)], ...times.map((t, i) => [new Date(t * 1000), ...columns.map(c => c.values[i] ?? null)])]
 
 /** Formats labels as a PromQL selector. */
 export function selector({ __name__: metric = '', ...labels }: Labels): string {

@@ -1,5 +1,6 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { ActionButton, ActionStatus, useAction } from './action'
 import { go, unzoom, useAddress, type Way } from './address'
 import { Age } from './age'
 import { CreateAlert } from './alerts/create'
@@ -7,7 +8,7 @@ import { beforeName, compareOffsets, beside, spanBefore } from './before'
 import { Changed } from './changed'
 import { serverNow } from './clock'
 import { Colours } from './colours'
-import { downloadCSV, selector, timeTable } from './csv'
+import { downloadCSV, selector, timeTable, type Column } from './csv'
 import { Menu } from './dashboards/menu'
 import { SaveView } from './dashboards/save'
 import { VariableNames } from './editorprops'
@@ -117,8 +118,20 @@ function Contents(): JSX.Element {
     if (!unzoom() && view.end !== null) show({ ...view, end: null })
   }
 
+  const exporting = useAction()
+  const download = async (): Promise<void> => {
+    let all = await queries.completeFrame()
+    if (view.before > 0) all = beside(all, await earlier.completeFrame(), view.before)
+
+    const columns = shownOf(all.rows, view.picked).flatMap(({ query, labels, values, then }): Column[] => {
+      const column = { name: selector(labels) || (view.queries[query] ?? ''), source: String.fromCharCode(65 + query), labels, values }
+      return then ? [column, { ...column, name: `${column.name} (${beforeName(view.before)})`, values: then }] : [column]
+    })
+    downloadCSV('Explore', timeTable(all.times, columns))
+  }
+
   return <Page span={view} newest={frame.end} go={span => show({ ...view, ...span })}>
-    <VariableNames value={exploreVariables}>{view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} expanded={expanded[i] ?? ''} pane={panes[i]} span={view}
+    <VariableNames value={exploreVariables}>{view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} expanded={expanded[i] ?? ''} pane={panes[i]} span={view} heatmap={view.show === 'heatmap'}
       run={(text, typing) => change(i, text, typing)} end={p => queries.end(p)}
       {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}</VariableNames>
     {view.ruleView !== '' && <p class="note">These queries are evaluated like the rule. <ViewNote /> <button onClick={() => show({ ...view, ruleView: '' })}>Use my own view</button></p>}
@@ -133,7 +146,7 @@ function Contents(): JSX.Element {
       {!empty && view.show === 'graph' && <button class="quiet" aria-pressed={view.exemplars} onClick={() => show({ ...view, exemplars: !view.exemplars })}>Exemplars</button>}
       {graphed && <button class="quiet" aria-pressed={view.events} title="Mark alerts, process restarts and version changes in the graph" onClick={() => show({ ...view, events: !view.events })}>Events</button>}
       {!empty && <SaveView view={view} />}
-      {rows.length > 0 && <button class="quiet" onClick={() => downloadCSV('Explore', timeTable(frame.times, rows.map(r => ({ name: selector(r.labels) || (view.queries[r.query] ?? ''), values: r.values }))))}>Download CSV</button>}
+      {rows.length > 0 && <ActionButton class="quiet" action={exporting} work={download}>Download CSV</ActionButton>}
       {!empty && <CreateAlert queries={forRules} />}
       {!empty && view.end !== null && <button class="quiet find-changes" aria-pressed={view.changes} title="List other metrics that changed significantly in this time range" onClick={() => show({ ...view, changes: !view.changes })}>What else changed?</button>}
       {!empty && <Menu stays text="Share">{() =>
@@ -143,6 +156,7 @@ function Contents(): JSX.Element {
         {tabs.filter(([tab]) => tab !== 'heatmap' || tab === view.show || heats(frame)).map(([tab, name]) => <button key={tab} aria-pressed={view.show === tab} onClick={() => show({ ...view, show: tab })}>{name}</button>)}
       </span>}
     </div>
+    <ActionStatus of={exporting} />
     {history && <QueryHistory close={() => showHistory(false)} run={query => {
       showHistory(false)
       change(view.queries.length - 1, query)

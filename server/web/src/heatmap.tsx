@@ -2,7 +2,6 @@ import type uPlot from 'uplot'
 import type { JSX } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { plural, short, time, type Unit } from './format'
-import { bucketsOf } from './histogram'
 import { Plot, type Moves } from './plot'
 import type { Bucket, Frame } from './result'
 import { Tip } from './tip'
@@ -18,7 +17,7 @@ function boundsOf(all: Bucket[][]): number[] {
 export function Heatmap(props: Props): JSX.Element {
   const { frame, unit } = props
   const { cells, bounds, most } = useMemo(() => {
-    const cells = bucketsOf(frame)
+    const cells = frame.histograms
     let most = 0
     for (const bs of cells) for (const b of bs) most = Math.max(most, b.count)
     return { cells, bounds: boundsOf(cells), most }

@@ -1,10 +1,12 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { ActionButton, ActionStatus, useAction } from './action'
 import { exactProps } from './copy'
 import { downloadCSV } from './csv'
 import { full, plural, time } from './format'
 import { PollStatus, useInstantQuery, type InstantQuery } from './polled'
 import { keyOf, number, type Labels } from './result'
+import { useServer } from './ruleview'
 import { truncationWarning } from './server'
 
 interface Sample { metric: Labels, value?: [number, string], histogram?: [number, { count: string, sum: string }] }
@@ -22,15 +24,19 @@ function compareBy(name: string, a: Sample, b: Sample): number {
   return x === y ? 0 : x - y
 }
 
+/** Returns the names of the labels of samples, starting with the metric name. */
+const labelNames = (samples: Sample[]): string[] =>
+  [...new Set(samples.flatMap(s => Object.keys(s.metric)))].sort((a, b) => Number(b === '__name__') - Number(a === '__name__') || a.localeCompare(b))
+
 /** The result of an instant query with one row per series, in the order of the response until the user sorts it. */
 export function InstantTable(request: InstantQuery): JSX.Element {
   const polled = useInstantQuery<Data>(request, maxRows + 1)
   const [order, sort] = useState<{ by: string, sign: number } | null>(null)
   const { data } = polled
   const all = !data ? [] : data.resultType === 'scalar' || data.resultType === 'string' ? [{ metric: {}, value: data.result }] : data.result as Sample[]
-  const rows = all.slice(0, maxRows)
-  if (order) rows.sort((a, b) => order.sign * compareBy(order.by, a, b))
-  const names = [...new Set(rows.flatMap(s => Object.keys(s.metric)))].sort((a, b) => Number(b === '__name__') - Number(a === '__name__') || a.localeCompare(b))
+  const sorted = (samples: Sample[]): Sample[] => order ? samples.toSorted((a, b) => order.sign * compareBy(order.by, a, b)) : samples
+  const rows = sorted(all.slice(0, maxRows))
+  const names = labelNames(rows)
   const title = (name: string): string => name === '__name__' ? 'Metric' : name
   const heading = (by: string, text: string): JSX.Element => {
     const sign = order?.by === by ? order.sign : 0
@@ -39,8 +45,18 @@ export function InstantTable(request: InstantQuery): JSX.Element {
     </th>
   }
   const at = (rows[0]?.value ?? rows[0]?.histogram)?.[0]
-  const download = (t: number): void => downloadCSV('Explore', [['Time', ...names.map(title), 'Value'], ...rows.map(s =>
-    [new Date(t * 1000), ...names.map(n => s.metric[n] ?? null), s.value && data?.resultType !== 'string' ? number(s.value[1]) : valueOf(s)])])
+
+  const server = useServer()
+  const exporting = useAction()
+  const download = async (t: number): Promise<void> => {
+    // The table has only the first rows, but a file must be complete.
+    const loadAll = async (): Promise<Sample[]> => ((await server.answer('query', { query: request.query, time: String(t) }, undefined, true)).data as { result: Sample[] }).result
+    const samples = all.length > maxRows ? sorted(await loadAll()) : rows
+    const columns = labelNames(samples)
+    downloadCSV('Explore', [['Time', ...columns.map(title), 'Value'], ...samples.map(s =>
+      [new Date(t * 1000), ...columns.map(n => s.metric[n] ?? null), s.value && data?.resultType !== 'string' ? number(s.value[1]) : valueOf(s)])])
+  }
+
   const valueCell = (s: Sample): JSX.Element => {
     if (!s.value || data?.resultType === 'string') return <td>{valueOf(s)}</td>
     const v = number(s.value[1])
@@ -50,10 +66,11 @@ export function InstantTable(request: InstantQuery): JSX.Element {
   const warnings = [...polled.warnings, ...polled.infos].filter(w => w !== truncationWarning)
   return <>
     <PollStatus on={{ ...polled, warnings }} />
+    <ActionStatus of={exporting} />
     {!data && polled.error === '' && <p class="note">Running…</p>}
     {data && at === undefined && <p class="note">Empty query result. Select Graph to look for data earlier in the time range.</p>}
     {at !== undefined && <div class="instant" tabIndex={0} role="region" aria-label="Query result"><table>
-      <caption>{all.length > maxRows && 'First '}{plural(rows.length, 'series', 'series')} at {time(at)}{all.length > maxRows && '. Narrow the query to see the others.'} <button class="quiet" onClick={() => download(at)}>Download CSV</button></caption>
+      <caption>{all.length > maxRows && 'First '}{plural(rows.length, 'series', 'series')} at {time(at)}{all.length > maxRows && '. Narrow the query to see the others.'} <ActionButton class="quiet" action={exporting} work={() => download(at)}>Download CSV</ActionButton></caption>
       <thead><tr>{names.map(n => heading(n, title(n)))}{heading('', 'Value')}</tr></thead>
       <tbody>{rows.map(s => <tr key={keyOf(s.metric)}>{names.map(n => <td key={n} class="word">{s.metric[n]}</td>)}{valueCell(s)}</tr>)}</tbody>
     </table></div>}

@@ -1,5 +1,6 @@
 import { plural } from './format'
-import { summarize, type Row } from './result'
+import { summarize, type ExcessSeries, type Row } from './result'
+import { stacksDown } from './stack'
 
 /** The maximum number of series per query that Explore draws. */
 export const exploreLimit = 1000
@@ -24,21 +25,42 @@ export function limit<R extends Row>(rows: R[], count: number, ranking: Ranking,
   return { top: omitted.size === 0 ? rows : rows.filter(r => !omitted.has(r)), rest }
 }
 
-/** Summarizes omitted series as their maximum and minimum, or as their sum if they are stacked, so that the total stays correct. */
-export function envelope<R extends Row>(group: R[]): (R & { name: string })[] {
+/**
+ * Summarizes the omitted series of a query as their maximum and minimum, or as their sum if they are stacked, so that the total
+ * stays correct. Each axis and each stack has its own summary. The series that have no rows count toward the largest one.
+ */
+export function envelope<R extends Row>(omitted: R[], excess?: ExcessSeries): (R & { name: string })[] {
+  const groups = new Map<string, R[]>()
+  for (const r of omitted) {
+    const key = JSON.stringify([r.unit, r.looks?.right, r.looks?.below, r.looks?.stack, stacksDown(r)])
+    const group = groups.get(key)
+    if (group) group.push(r)
+    else groups.set(key, [r])
+  }
+  return [...groups].sort(([, a], [, b]) => b.length - a.length).flatMap(([key, group], i) => summarizeGroup(key, group, i === 0 ? excess : undefined))
+}
+
+const aggregations = {
+  sum: { title: 'Sum', combine: (a: number, b: number) => a + b, bound: undefined },
+  max: { title: 'Max', combine: Math.max, bound: 'upper' },
+  min: { title: 'Min', combine: Math.min, bound: 'lower' },
+} as const
+
+function summarizeGroup<R extends Row>(key: string, group: R[], excess?: ExcessSeries): (R & { name: string })[] {
   const [first] = group
   if (!first) return []
-  const combine = (what: string, f: (a: number, b: number) => number, bound?: 'upper' | 'lower'): R & { name: string } => {
-    const merge = (a: number | null, b: number | null): number | null => b === null || Number.isNaN(b) ? a : a === null ? b : f(a, b)
-    const values = first.values.map((): number | null => null)
+
+  return (first.looks?.stack ? ['sum'] as const : ['max', 'min'] as const).map(kind => {
+    const { title, combine, bound } = aggregations[kind]
+    const merge = (a: number | null, b: number | null): number | null => b === null || Number.isNaN(b) ? a : a === null ? b : combine(a, b)
+    const values = first.values.map((_, i) => excess?.values[i]?.[kind] ?? null)
     for (const r of group) r.values.forEach((v, i) => values[i] = merge(values[i] ?? null, v))
-    const last = group.map(r => r.last).reduce(merge, null)
-    const name = `${what} of ${plural(group.length, 'other series', 'other series')}`
-    const row: R & { name: string } = { ...first, id: `${first.query}${what}`, name, labels: {}, values, last, ended: undefined, band: undefined, min: null, max: null, avg: null, looks: { ...first.looks, colour: '--quiet', bound } }
+    const last = group.map(r => r.last).reduce(merge, excess?.last?.[kind] ?? null)
+
+    const name = `${title} of ${plural(group.length + (excess?.count ?? 0), 'other series', 'other series')}`
+    const row: R & { name: string } = { ...first, id: `${first.query}${title}${key}`, name, labels: {}, values, last, ended: undefined, band: undefined, min: null, max: null, avg: null, looks: { ...first.looks, colour: '--quiet', bound } }
     summarize(row)
-    if (bound === 'upper') row.max = group.map(r => r.max).reduce(merge, null) // these include the bands
-    if (bound === 'lower') row.min = group.map(r => r.min).reduce(merge, null)
+    if (kind !== 'sum') row[kind] = group.map(r => r[kind]).reduce(merge, row[kind]) // these include the bands
     return row
-  }
-  return first.looks?.stack ? [combine('Sum', (a, b) => a + b)] : [combine('Max', Math.max, 'upper'), combine('Min', Math.min, 'lower')]
+  })
 }

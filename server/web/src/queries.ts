@@ -1,3 +1,4 @@
+import { ActionError } from './action'
 import { day, runsOf, stepTimes } from './calendar'
 import { Feed, type QueryError } from './client/feed'
 import type { Failure } from './client/repairs'
@@ -122,6 +123,7 @@ export class Queries {
   private step = 1
   private options: Options = {}
   private frameLatest = 0 // the oldest Result.latest in the frame, which outlives its panes while new ones load
+  private frameEnd = 0 // the time up to which the frame was assembled
   private drawing = 0
   private readonly leave: () => void
 
@@ -192,6 +194,34 @@ export class Queries {
   /** Reports whether a polled query has missed its newest step. The connection reports that for the steps that are pushed. */
   hasLatePoll(): boolean {
     return !this.options.localDays && this.panes.some(({ feed }) => feed?.ready && feed.polling && feed.behind)
+  }
+
+  /** Returns the frame with all series, for an export. It loads a result again if that has more series than are kept. */
+  async completeFrame(): Promise<Frame> {
+    const { panes, step, options, frame: { start }, frameEnd } = this
+    const { signal } = new AbortController()
+    if (panes.some(p => p.query.trim() !== '' && !p.ready && p.error === '')) throw new ActionError('A query is still running. Try again when it has finished.')
+
+    const results = await Promise.all(panes.map(async pane => {
+      if (!pane.ready) return null
+      if (pane.result.excessSeries() === 0) return pane.result
+
+      const { latest, now, adjacent } = pane.result
+      const result = Object.assign(new Result(step, Infinity), { now, adjacent })
+      await this.load({ ...pane, result }, start, frameEnd, signal)
+      if (latest !== null) {
+        const { data } = await this.server.answer('query', { query: pane.timed?.at(latest, true) ?? pane.query, time: String(latest) }, signal, true)
+        result.putLatest(latest, valuesOf(data as Instant, result))
+      }
+      return result
+    }))
+    return this.frameOf(results, start, frameEnd, step, options)
+  }
+
+  private frameOf(results: (Result | null)[], start: number, end: number, step: number, options: Options): Frame {
+    const frame = assemble(results, (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, end, step, options.localDays)
+    if (options.instant) frame.rows = frame.rows.filter(r => !r.ended)
+    return frame
   }
 
   private start(query: string, key: string, timed?: TimedQuery): Pane {
@@ -425,9 +455,9 @@ export class Queries {
     const to = end ?? Math.max(...ready.map(p => Math.max(p.result.newest, p.result.latest ?? 0, p.feed?.opened ?? 0)))
     const start = spanStart(this.span, to)
     if (end === null) for (const p of ready) p.result.trim(start)
-    this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step, this.options.localDays)
+    this.frame = this.frameOf(this.panes.map(p => p.ready ? p.result : null), start, to, this.step, this.options)
+    this.frameEnd = to
     this.frameLatest = Math.min(...ready.map(p => p.result.latest ?? 0))
-    if (this.options.instant) this.frame.rows = this.frame.rows.filter(r => !r.ended)
     this.frame.rows = limit(this.frame.rows, this.maxLines, 'highest', r => this.pinned(r.labels)).top
     this.panes.forEach((p, i) => p.lastSamples?.apply(this.frame.rows.filter(r => r.query === i)))
     if (end !== null || !this.session.live.interrupted) for (const p of ready) this.explain(p)

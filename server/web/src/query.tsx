@@ -16,6 +16,7 @@ interface Props {
   expanded?: string // the text with its variables replaced; enables Explain for a query that has no pane
   pane: Pane | undefined
   span: Span
+  heatmap?: boolean // the result is shown as a heatmap, which includes all series
   run: (text: string, typing?: boolean) => void
   end: (p: Pane) => void
   remove?: () => void // none: it is the only one
@@ -24,7 +25,7 @@ interface Props {
 const loadExplain = async () => (await import('./explain/explain')).Explain
 
 /** A query editor with its statistics, errors and hints. */
-export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, run, end, remove }: Props): JSX.Element {
+export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, heatmap = false, run, end, remove }: Props): JSX.Element {
   const { denied } = useSession()
   const [explained, explain] = useState(false)
   const { loaded: Explain, failed: loadFailed } = useLazy(explained ? loadExplain : null)
@@ -42,7 +43,7 @@ export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, 
       {explainable && <button class="quiet" aria-expanded={explained} onClick={() => explain(!explained)}>Explain</button>}
     </span>
     {remove && <button class="quiet" aria-label={`Remove query ${letter}`} title="Remove query" onClick={remove}>×</button>}
-    <Notes text={text} pane={pane} denied={denied} ask={run} explain={() => explain(true)} />
+    <Notes text={text} pane={pane} denied={denied} heatmap={heatmap} ask={run} explain={() => explain(true)} />
     {explainable && Explain && <Explain query={expanded} span={span} step={pane?.ready && !failed ? pane.result.step : null} failed={failed} />}
     {loadFailed && <p class="error" role="alert">Failed to load the explanation. Reload the page.</p>}
   </section>
@@ -60,10 +61,10 @@ function QueryStats({ pane, live, end }: { pane: Pane | undefined, live: boolean
   return <>{plural(pane.result.total(), 'series', 'series')}{pane.took !== null && ` · ${Math.ceil(pane.took)} ms`}</>
 }
 
-interface NotesProps { text: string, pane: Pane | undefined, denied: boolean, ask: (query: string) => void, explain: () => void }
+interface NotesProps { text: string, pane: Pane | undefined, denied: boolean, heatmap: boolean, ask: (query: string) => void, explain: () => void }
 
 /** Shows the errors, warnings and hints of a query, with suggested fixes. */
-function Notes({ text, pane, denied, ask, explain }: NotesProps): JSX.Element | null {
+function Notes({ text, pane, denied, heatmap, ask, explain }: NotesProps): JSX.Element | null {
   if (!pane || pane.query.trim() === '') return null
   if (pane.error !== '') return denied ? null : <p class="error" role="alert">{pane.error}</p>
   if (!pane.ready) return null
@@ -73,7 +74,8 @@ function Notes({ text, pane, denied, ask, explain }: NotesProps): JSX.Element | 
       {!pane.hint.unknownMetric && pane.hint.instead.length === 0 && <> <button onClick={explain}>Find out why</button></>}
     </p>}
     {warningsOf(pane).map(w => <p key={w} class="note warning">{w}</p>)}
-    {total > exploreLimit && <p class="note">Showing the {exploreLimit.toLocaleString('en')} highest of {total > pane.result.most && `the first ${pane.result.most.toLocaleString('en')} of `}{plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${text})`)}>show the top 20</button></p>}
+    {total > exploreLimit && heatmap && <p class="note">The heatmap includes all {plural(total, 'series', 'series')}. The legend lists only {exploreLimit.toLocaleString('en')} of them.</p>}
+    {total > exploreLimit && !heatmap && <p class="note">Showing the {exploreLimit.toLocaleString('en')} highest of {total > pane.result.most && `the first ${pane.result.most.toLocaleString('en')} of `}{plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${text})`)}>show the top 20</button></p>}
     {pane.result.histograms && <p class="note">Native histograms cannot be drawn as lines. <button onClick={() => ask(`histogram_quantile(0.99, ${text})`)}>Show the 99th percentile</button></p>}
   </>
 }

@@ -1,11 +1,31 @@
 import { stepTimes } from './calendar'
-import { keyOf, Steps, type Bucket, type Labels, type Sample, type Series, type Values } from './client/steps'
+import { keyOf, number, Steps, type Bucket, type Labels, type Sample, type Series, type Values } from './client/steps'
 import type { Unit } from './format'
+import { ClassicHistograms, mergeBuckets, type ClassicCounts, type StepBuckets } from './histogram'
 
 export { keyOf, number, type Bucket, type Labels, type Matrix, type Sample, type Series } from './client/steps'
 
 /** The maximum number of series that are kept per query, which bounds memory. Views draw only some of them: see limit.ts. */
 const maxSeries = 10_000
+
+/** Aggregates of the series of one step that exceed maxSeries. */
+export interface Excess { sum: number, min: number, max: number }
+
+/** The figures of one step that are computed from all series, before maxSeries applies. */
+interface Aggregates { classic: ClassicCounts, excess: Excess | null }
+
+function excessOf(values: [Series, Sample][]): Excess | null {
+  let excess: Excess | null = null
+  for (const [series, sample] of values) {
+    const value = series.kept || typeof sample !== 'string' ? NaN : number(sample)
+    if (Number.isNaN(value)) continue
+    excess ??= { sum: 0, min: value, max: value }
+    excess.sum += value
+    excess.min = Math.min(excess.min, value)
+    excess.max = Math.max(excess.max, value)
+  }
+  return excess
+}
 
 /** The steps of one query, and the results that the UI loads in addition to them. */
 export class Result extends Steps {
@@ -14,9 +34,40 @@ export class Result extends Steps {
   extremes: { low: Result, high: Result } | null = null // per step, without metric names; see extremes.ts
   adjacent = false // the latest result covers only the time since the last step
   dense = false // some series have more samples than steps
+  private readonly classic = new ClassicHistograms()
+  private readonly aggregates = new WeakMap<object, Aggregates>() // by step, so that they are replaced and trimmed with it
 
   constructor(step: number, most = maxSeries, pinned?: (labels: Labels) => boolean) {
     super(step, most, pinned)
+  }
+
+  override put(t: number, values: [Series, Sample][], version?: number): void {
+    super.put(t, values, version)
+
+    const step = this.steps.get(Math.round(t * 1000))
+    const aggregates = { classic: this.classic.sum(values), excess: excessOf(values) }
+    if (step && (aggregates.classic.size > 0 || aggregates.excess)) this.aggregates.set(step, aggregates)
+  }
+
+  /** Returns the histogram buckets of all series at a time, or null if there are none. */
+  bucketsAt(t: number): StepBuckets | null {
+    const step = this.steps.get(Math.round(t * 1000))
+    const classic = step && this.aggregates.get(step)?.classic
+    if (!step || !classic && step.histogram.size === 0) return null
+    return { native: [...step.histogram.values()], classic: classic ?? new Map<number, number>() }
+  }
+
+  excessAt(t: number): Excess | null {
+    const step = this.steps.get(Math.round(t * 1000))
+    return (step && this.aggregates.get(step)?.excess) ?? null
+  }
+
+  /** Returns the number of series that were not kept. If series replace each other, no single step has all of them. */
+  excessSeries(): number {
+    if (this.series.size <= this.most) return 0
+    let count = 0
+    for (const s of this.series.values()) if (!s.kept && s.last > -Infinity) count++
+    return count
   }
 
   /** Stores a result from between two steps, and replaces the previous one. */
@@ -35,7 +86,8 @@ export class Result extends Steps {
   }
 
   override total(): number {
-    return Math.max(super.total(), this.extremes?.high.total() ?? 0)
+    const excess = this.excessSeries()
+    return Math.max(super.total(), excess > 0 ? this.most + excess : 0, this.extremes?.high.total() ?? 0)
   }
 }
 
@@ -86,8 +138,12 @@ export interface Frame {
   step: number
   times: number[]
   rows: Row[]
-  histograms: Bucket[][] // the sum of the native histograms at each time; empty without any
+  histograms: Bucket[][] // the sum of all classic and native histograms at each time, including those that have no row
+  excess?: ExcessSeries[] // by query; it has holes for the queries within maxSeries
 }
+
+/** The series of a query that exceed maxSeries, and therefore have no rows. */
+export interface ExcessSeries { count: number, values: (Excess | null)[], last: Excess | null }
 
 export const withoutName = (labels: Labels): Labels => Object.fromEntries(Object.entries(labels).filter(([name]) => name !== '__name__'))
 
@@ -120,7 +176,8 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
   // The total of an incomplete step is drawn where that step will end, like those of the other steps.
   const openEnd = partial && results.every(r => r?.adjacent ?? true) ? stepTimes(latest, latest + 2 * step, step, localDays)[0] : undefined
   const times = partial ? [...steps, openEnd ?? latest] : steps
-  const histograms: Bucket[][] = results.some(r => r?.histograms) ? times.map(() => []) : []
+  const buckets = times.map((): StepBuckets[] => [])
+  const excess: ExcessSeries[] = []
   const rows = results.flatMap((r, query) => {
     if (!r) return []
     const found = new Map<string, Row>()
@@ -131,11 +188,17 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
     }
     const own = partial ? [...steps, r.latest ?? latest] : steps
     r.spread(own, s => rowOf(s.labels, s.key).values)
-    if (r.histograms) own.forEach((t, i) => histograms[i]?.push(...r.steps.get(Math.round(t * 1000))?.histogram.values() ?? []))
+    own.forEach((t, i) => {
+      const step = r.bucketsAt(t)
+      if (step) buckets[i]?.push(step)
+    })
     // Each query has its own newest step, because live results arrive one by one.
     const current = own.findLastIndex(t => (t <= r.now || start > r.now) && r.steps.has(Math.round(t * 1000)))
     // If the range ends in the future, the latest result is newer than that step, but has no point of its own.
-    const newest = r.steps.get(Math.round(Math.max(own[current] ?? -Infinity, r.latest ?? -Infinity) * 1000))
+    const newestTime = Math.max(own[current] ?? -Infinity, r.latest ?? -Infinity)
+    const newest = r.steps.get(Math.round(newestTime * 1000))
+    const count = r.excessSeries()
+    if (count > 0) excess[query] = { count, values: own.map(t => r.excessAt(t)), last: r.excessAt(newestTime) }
     newest?.series.forEach((s, i) => rowOf(s.labels, s.key).last = newest.values[i] ?? null)
     // All other rows must exist by now, because a band without a row creates one.
     addBands(r, times, [...found.values()], rowOf)
@@ -143,7 +206,7 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
     return [...found.values()]
   })
   rows.forEach(summarize)
-  return { start, end: Math.max(end, openEnd ?? end), step, times, rows, histograms }
+  return { start, end: Math.max(end, openEnd ?? end), step, times, rows, histograms: buckets.some(b => b.length > 0) ? mergeBuckets(buckets) : [], excess }
 }
 
 /** Sets the minimum, maximum and average value of a row. The minimum and maximum include its band. */

@@ -1,11 +1,11 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { ActionStatus, useAction } from '../action'
 import { base, go, useAddress } from '../address'
 import { Age } from '../age'
 import { downloadCSV, timeTable, type Cell } from '../csv'
 import { plural, time } from '../format'
 import { Heatmap } from '../heatmap'
-import { heats } from '../histogram'
 import { envelope, limit, rankings, type Ranking } from '../limit'
 import { emptyNotice, warningsOf, type Pane, type Queries } from '../queries'
 import type { Frame } from '../result'
@@ -21,7 +21,7 @@ import { Markdown } from './markdown'
 import { Menu } from './menu'
 import { add, arrange } from './drafts'
 import { Grips } from './grips'
-import type { Panel, Row, Variable } from './model'
+import { nameOf, type Panel, type Row, type Variable } from './model'
 import { Bars, Gauges, Numbers } from './numbers'
 import { inQueryOrder } from './order'
 import { PanelForm } from './panelform'
@@ -91,6 +91,8 @@ export function PanelView(props: Props): JSX.Element {
   const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, exploreScope())), ...span, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
   const { newest } = newestOf(queries)
   useEffect(() => props.reportNewest(newest), [newest])
+  const exporting = useAction()
+  const download = async (): Promise<void> => downloadCSV(name, cellsOf(displayed, await queries.completeFrame(), scope))
   const picture = <section class={`panel kind-${panel.type}`} id={`panel-${id}`} ref={section} aria-label={name}
     style={{ gridColumn: `${place.left + 1} / span ${place.width}`, gridRow: `${place.top + 1} / span ${place.height}` }}>
     <header>
@@ -101,7 +103,7 @@ export function PanelView(props: Props): JSX.Element {
       <Menu label={`Menu for ${name}`} text="⋯">{() => <>
         {panel.type !== 'text' && <a href={base + explore()}>Open in Explore</a>}
         {panel.type !== 'text' && panel.type !== 'table' && <a href={base + link({ table: !table })}>{table ? 'Show visualization' : 'Show as table'}</a>}
-        {panel.type !== 'text' && <button disabled={queries.frame.rows.length === 0} onClick={() => downloadCSV(name, cellsOf(displayed, queries.frame, scope))}>Download CSV</button>}
+        {panel.type !== 'text' && <button disabled={queries.frame.rows.length === 0} onClick={() => exporting.run(download)}>Download CSV</button>}
         <a href={base + link({ full: !full })}>{full ? 'Back to all panels' : 'View full width'}</a>
         <Copy url={location.origin + base + link({ full: true })} />
         {edit && <>
@@ -111,6 +113,8 @@ export function PanelView(props: Props): JSX.Element {
         </>}
       </>}</Menu></span>
     </header>
+    {exporting.running !== null && <p class="note" role="status">Preparing the CSV file…</p>}
+    <ActionStatus of={exporting} />
     {errors.map(e => <p key={e} class="error" role="alert">{e}</p>)}
     {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : active && <Body {...props} panel={displayed} queries={queries} scope={scope} name={name} narrow={pixels < minWidthForSideLegend} />}
     {edit && !full && <Grips name={name} arrange={by => edit((r, at) => arrange(r, at, by))} />}
@@ -121,7 +125,9 @@ export function PanelView(props: Props): JSX.Element {
 
 /** Returns all of a panel's data, including the series that it does not draw. */
 function cellsOf(panel: Panel, frame: Frame, scope: Scope): Cell[][] {
-  if (panel.type !== 'table') return timeTable(frame.times, linesOf(panel, frame, scope))
+  const queryNames = (panel.queries ?? []).map(nameOf)
+  if (panel.type !== 'table') return timeTable(frame.times, linesOf(panel, frame, scope).map(l => ({ ...l, source: queryNames[l.query] ?? '' })))
+
   const { columns, lines } = tableOf(panel, inQueryOrder(panel, frame.rows))
   return [columns.map(c => c.name), ...lines.map(l => columns.map(c => l.cells.get(c.key) ?? null))]
 }
@@ -154,12 +160,12 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name, narro
   const all = useMemo(() => linesOf(panel, frame, scope), [panel, frame, scope])
   const { lines, drawn } = useMemo(() => {
     const { top, rest } = limit(all, seriesLimits[panel.type] ?? 100, ranking)
-    return { drawn: top.length, lines: panel.type !== 'graph' ? inQueryOrder(panel, top) : rest.length === 0 ? top : [...rest.flatMap(group => envelope(group)), ...top] }
+    return { drawn: top.length, lines: panel.type !== 'graph' ? inQueryOrder(panel, top) : rest.length === 0 ? top : [...rest.flatMap(group => envelope(group, frame.excess?.[group[0]?.query ?? 0])), ...top] }
   }, [all, ranking])
   const asked = panes.filter(p => p.query.trim() !== '')
   const failed = asked.filter(p => p.error !== '')
   const notes = <Notes failed={failed} />
-  if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : <Placeholder panel={panel} panes={asked} />}</div>
+  if (frame.rows.length === 0 && !asked.some(p => p.result.histograms)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : <Placeholder panel={panel} panes={asked} />}</div>
   const common = { frame, old, zoom, back, together: 'board' }
   const sampling = samplingNotices(panel, all, frame.step).join(' ')
   const dim = old ? 'body old' : 'body'
@@ -167,7 +173,7 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name, narro
     {failed.length > 0 && notes}
     <Warnings panes={asked} />
     {board.span.end === null && <Age of={queries} />}
-    <TruncationNotice panes={asked} />
+    {(panel.type !== 'heatmap' || table) && <TruncationNotice panes={asked} />}
     {sampling !== '' && <p class="note sampling">{sampling}</p>}
     {drawn < all.length && <RankingNotice drawn={drawn} total={all.length} ranking={ranking} choose={to => go(`dashboards?${new URLSearchParams([...[...address].filter(([key]) => key !== `rank-${id}`), [`rank-${id}`, to]]).toString()}`)} />}
     <StaleNotice lines={lines} end={frame.end} times={frame.times} live={board.span.end === null} />
@@ -196,7 +202,7 @@ function RankingNotice({ drawn, total, ranking, choose }: { drawn: number, total
   </select></p>
 }
 
-/** Warns that a query returned more series than the browser keeps. */
+/** Warns that a query returned more series than the browser keeps. Heatmaps and the summaries of other series still include them. */
 function TruncationNotice({ panes }: { panes: Pane[] }): JSX.Element | null {
   let [kept, all] = [0, 0]
   for (const { result } of panes) {
@@ -204,7 +210,7 @@ function TruncationNotice({ panes }: { panes: Pane[] }): JSX.Element | null {
     kept += result.histograms ? total : Math.min(total, result.most)
     all += total
   }
-  return kept === all ? null : <p class="note warning">Only the first {kept.toLocaleString('en')} of {plural(all, 'series', 'series')} were loaded. Narrow the query to include the others.</p>
+  return kept === all ? null : <p class="note warning">Only the first {kept.toLocaleString('en')} of {plural(all, 'series', 'series')} are listed. Narrow the query to see the others.</p>
 }
 
 /** Shows the warnings of a panel's queries. Infos, except the one about estimates, are advice for the author of a query, so only Explore shows them. */
