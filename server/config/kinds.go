@@ -240,19 +240,19 @@ func oneOf(field func(*Config) *string, names ...string) setter {
 // texts reads values separated by commas; check, if given, judges each.
 func texts(field func(*Config) *[]string, check func(string) error) setter {
 	return func(c *Config, s string) error {
-		var list []string
-		for item := range strings.SplitSeq(s, ",") {
-			item = strings.TrimSpace(item)
-			if item == "" {
-				continue
-			}
-			if check != nil {
+		list, err := splitList(s)
+		if err != nil {
+			return err
+		}
+
+		if check != nil {
+			for _, item := range list {
 				if err := check(item); err != nil {
 					return err
 				}
 			}
-			list = append(list, item)
 		}
+
 		*field(c) = list
 		return nil
 	}

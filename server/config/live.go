@@ -30,11 +30,13 @@ func liveQueries() []Setting {
 // origins reads a list of scheme://host[:port], as browsers write them, or the star.
 func origins(field func(*Config) *[]string) setter {
 	return func(c *Config, s string) error {
+		items, err := splitList(s)
+		if err != nil {
+			return err
+		}
+
 		*field(c) = nil
-		for o := range strings.SplitSeq(s, ",") {
-			if o = strings.TrimSpace(o); o == "" {
-				continue
-			}
+		for _, o := range items {
 			if o != "*" {
 				u, err := url.Parse(o)
 				if err != nil || u.Scheme == "" || u.Host == "" || *u != (url.URL{Scheme: u.Scheme, Host: u.Host}) || strings.Contains(u.Host, "*") {

@@ -103,7 +103,7 @@ func (c *Config) scalar(s Setting) func(*yaml.Node) []error {
 		if s.List && (n.Kind == yaml.SequenceNode || n.Kind == yaml.MappingNode && (s.Name == "external-labels" || s.Name == "kafka-topics")) {
 			var ok bool
 			if value, ok = joined(n); !ok {
-				return []error{fmt.Errorf("line %d: %s: %w: expected a list of single values without commas", n.Line, s.Name, ErrBadValue)}
+				return []error{fmt.Errorf("line %d: %s: %w: expected a list of single values", n.Line, s.Name, ErrBadValue)}
 			}
 		} else if n.Kind != yaml.ScalarNode {
 			return []error{fmt.Errorf("line %d: %s: %w: expected a single value", n.Line, s.Name, ErrBadValue)}
@@ -116,20 +116,20 @@ func (c *Config) scalar(s Setting) func(*yaml.Node) []error {
 	}
 }
 
-// joined writes a YAML list as the flag has it.
+// joined returns a YAML sequence or mapping in the syntax of a list flag.
 func joined(n *yaml.Node) (string, bool) {
 	var items []string
 	for i, item := range n.Content {
-		if item.Kind != yaml.ScalarNode || item.Value == "" || strings.Contains(item.Value, ",") {
+		if item.Kind != yaml.ScalarNode || item.Value == "" {
 			return "", false
 		}
-		if n.Kind == yaml.MappingNode && i%2 == 1 { // a value behind its name
+		if n.Kind == yaml.MappingNode && i%2 == 1 { // A value follows its name.
 			items[i/2] += "=" + item.Value
 			continue
 		}
 		items = append(items, item.Value)
 	}
-	return strings.Join(items, ","), true
+	return joinList(items), true
 }
 
 // list reads a YAML list of mappings with the given keys, of which those that end in ? are optional. The errors

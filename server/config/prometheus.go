@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -101,8 +100,11 @@ func (c *Config) WithPrometheusFile(f *PrometheusFile) *Config {
 		}
 		merged.Set(l.Name, l.Value)
 	})
-	out.ExternalLabels, out.RuleFiles = merged.Labels(), slices.Concat(c.RuleFiles, f.RuleFiles)
-	out.values["external-labels"], out.values["rule-files"] = joinSet(pairs(out.ExternalLabels.Map())), strings.Join(out.RuleFiles, ",")
+	out.ExternalLabels = merged.Labels()
+	out.values["external-labels"] = joinList(slices.Sorted(slices.Values(pairs(out.ExternalLabels.Map()))))
+
+	out.RuleFiles = slices.Concat(c.RuleFiles, f.RuleFiles)
+	out.values["rule-files"] = joinList(out.RuleFiles)
 	return &out
 }
 
