@@ -275,6 +275,9 @@ func (c *Config) Redacted() *Config {
 func (c *Config) Warnings() []string {
 	warnings := append(c.retentionWarnings(), c.ignored...)
 	warnings = append(warnings, c.teamWarnings()...)
+	if c.cannotReceiveSamples() {
+		warnings = append(warnings, noWriterWarning)
+	}
 	for _, o := range c.Objectives {
 		for _, w := range o.Warnings() {
 			warnings = append(warnings, fmt.Sprintf("slo %q: %s", o.Name, w))
