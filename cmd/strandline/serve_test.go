@@ -81,7 +81,9 @@ func start(t testing.TB, dir string, args ...string) *process {
 
 	p.logs = bufio.NewScanner(stderr)
 	p.url = "http://" + listening.FindStringSubmatch(p.waitFor("msg=listening"))[1]
-	p.waitFor("msg=ready")
+	if ready := p.waitFor("msg=ready"); !strings.Contains(ready, " url=http") {
+		t.Errorf("the server logs no URL: %s", ready)
+	}
 	return p
 }
 

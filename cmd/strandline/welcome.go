@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net"
 	"path/filepath"
 
 	"github.com/strandline-db/strandline/cmd/strandline/app"
@@ -43,16 +42,5 @@ Strandline %s is ready. Press Ctrl-C to stop it.
 %s
 For a tour, run "strandline manual tutorial".
 
-`, release(), cmp.Or(c.ExternalURL, localURL(c, addr)), dir, next)
-}
-
-// localURL returns the URL at which a browser on this host reaches the listen address.
-func localURL(c *config.Config, addr string) string {
-	if host, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host).IsUnspecified() {
-		addr = net.JoinHostPort("localhost", port)
-	}
-	if c.TLSCert != "" {
-		return "https://" + addr
-	}
-	return "http://" + addr
+`, release(), c.BrowserURL(addr), dir, next)
 }

@@ -279,8 +279,15 @@ func (in *instance) reportReady() <-chan time.Time {
 	if in.env.health.ready() != nil {
 		return time.After(readyPollInterval)
 	}
+
 	in.env.health.wasReady.Store(true)
-	in.env.log.Info("ready", "addr", in.front.Instance())
+
+	log := in.env.log.With("addr", in.front.Instance())
+	if in.front.Addr != "" {
+		log = log.With("url", in.env.cfg.BrowserURL(in.front.Addr))
+	}
+	log.Info("ready")
+
 	in.config.OnReady(in.front.Addr)
 	return nil
 }
