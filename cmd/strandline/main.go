@@ -6,6 +6,7 @@ import (
 	_ "time/tzdata" // TZ must work where the system has no zone files, as in the container image
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 func main() {
@@ -30,7 +31,7 @@ func exclusiveFlags(flag string, others ...string) func(*cobra.Command, []string
 	}
 }
 
-// newRoot returns the command tree; cobra adds completion by itself.
+// newRoot returns the command tree. Cobra adds the command completion.
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "strandline",
@@ -42,7 +43,9 @@ func newRoot() *cobra.Command {
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(explainMissingCommand)
-	addGroup(root, "Run a server", newServe(), newDemo(), newCheck(), newCluster(), newStandby(), newPromote(), newFeatureLevel())
+	omitBooleanValuesFromHelp(root)
+
+	addGroup(root, "Run a server", newServe(), newDemo(), newCheck(), newHashPassword(), newCluster(), newStandby(), newPromote(), newFeatureLevel())
 	addGroup(root, "Query and monitor", newQuery(), newLive(), newDashboard(), newSelfAlerts())
 	addGroup(root, "Manage data", newRetention(), newRelabel(), newDelete(), newBackfill())
 	addGroup(root, "Migrate", newImport(), newCompare(), newCopy(), newExport())
@@ -51,6 +54,7 @@ func newRoot() *cobra.Command {
 	addGroup(root, helpGroup, newManual(), newVersion(), newLicences(), newManPages())
 	root.SetHelpCommandGroupID(helpGroup)
 	root.SetCompletionCommandGroupID(helpGroup)
+
 	for _, cmd := range root.Commands() {
 		if !cmd.Runnable() { // for a misspelled subcommand, cobra would print help and exit with status 0
 			cmd.Args = cobra.NoArgs
@@ -58,6 +62,19 @@ func newRoot() *cobra.Command {
 		}
 	}
 	return root
+}
+
+// omitBooleanValuesFromHelp makes the help of all commands show --flag instead of --flag[=true|false].
+func omitBooleanValuesFromHelp(root *cobra.Command) {
+	printHelp := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				f.Value = struct{ pflag.Value }{f.Value} // pflag adds the suffix to values with the method IsBoolFlag.
+			}
+		})
+		printHelp(cmd, args)
+	})
 }
 
 // addGroup adds commands that the help lists under the heading of a task.

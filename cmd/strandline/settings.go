@@ -19,7 +19,7 @@ const valueSyntax = `
 Values:
   duration  A number with a unit, such as 15s, 1h30m, 7d or 1y.
   size      A number of bytes with an optional unit, such as 1048576, 256MiB or 2GiB.
-  list      Comma-separated values. Repeating the flag appends to the list.
+  list      Comma-separated values, in double quotes if they contain a comma. Repeating the flag appends to the list.
   Flags without a type are booleans. Disable one with --flag=false.
 `
 

@@ -51,6 +51,14 @@ func TestHelpGroupsAllCommands(t *testing.T) {
 	require.NotContains(t, help, "Additional Commands:", "add the command with addGroup")
 }
 
+func TestHelpShowsBooleanFlagsWithoutValues(t *testing.T) {
+	for _, args := range [][]string{{"query", "--help"}, {"help", "query"}} {
+		help := helpOf(t, newRoot(), args...)
+		require.Regexp(t, `\n  -h, --help +help for query\n`, help)
+		require.Regexp(t, `\n      --trace +print .* result\n`, help)
+	}
+}
+
 // TestFlagHelp checks that the help lists each flag once, under its topic and with its type.
 func TestFlagHelp(t *testing.T) {
 	got := map[string]string{}
@@ -67,7 +75,7 @@ func TestFlagHelp(t *testing.T) {
 	}
 	want := map[string]string{
 		"config": "Flags:string", "data": "Server flags:path", "insecure": "Security flags:",
-		"retention": "Storage flags:duration", "head-bytes": "Storage flags:size", "shards": "Storage flags:int|auto",
+		"retention": "Storage flags:duration", "head-bytes": "Advanced flags:size", "shards": "Storage flags:int|auto",
 		"rule-files": "Rule and alert flags:list", "cluster-join": "Cluster flags:host:port",
 	}
 	for name, w := range want {

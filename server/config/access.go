@@ -22,7 +22,7 @@ import (
 func userFault(m map[string]string) error {
 	hash := m["password-hash"]
 	if _, err := bcrypt.Cost([]byte(hash)); err != nil {
-		const remedy = "; create one with htpasswd -nB NAME and use the part after the colon"
+		const remedy = "; create one with strandline hash-password"
 		switch {
 		case strings.HasPrefix(hash, "$apr1$"), strings.HasPrefix(hash, "{SHA}"):
 			return errors.New("password-hash: legacy htpasswd hashes are not supported, only bcrypt" + remedy)

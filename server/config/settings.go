@@ -4,6 +4,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	sizes "github.com/alecthomas/units"
@@ -27,7 +28,7 @@ type Setting struct {
 
 // Settings returns the table of all settings, in the order of documentation.
 func Settings() []Setting {
-	return slices.Concat(
+	return advancedLast(slices.Concat(
 		topic("Server", serving()),
 		topic("Security", security()),
 		topic("Scrape", scraping()),
@@ -43,7 +44,28 @@ func Settings() []Setting {
 		topic("Dashboard", dashboards()),
 		topic("Rule and alert", alerting()),
 		topic("Cluster", clustering()),
-	)
+	))
+}
+
+// advancedSettings tune internals. Their defaults suit almost every installation.
+const advancedSettings = `config.auto-reload-interval auto-gomemlimit-ratio auto-gomaxprocs write-relabel-cache-bytes flush-interval
+	head-bytes index-cache-bytes scrub-rate query-cache-bytes live-max-message-bytes live-delay live-horizon live-write-timeout
+	live-compression dashboard-cache-life dashboard-cache-bytes alert-resend-delay cluster-heartbeat cluster-commit-timeout
+	cluster-heal-rate cluster-fetch-rate`
+
+// advancedLast moves the advanced settings to a topic of their own.
+func advancedLast(settings []Setting) []Setting {
+	names := strings.Fields(advancedSettings)
+	var advanced []Setting
+	common := settings[:0]
+	for _, s := range settings {
+		if slices.Contains(names, s.Name) {
+			advanced = append(advanced, s)
+		} else {
+			common = append(common, s)
+		}
+	}
+	return append(common, topic("Advanced", advanced)...)
 }
 
 func topic(name string, settings []Setting) []Setting {
