@@ -10,12 +10,12 @@ type Group struct {
 func Groups() []Group {
 	return []Group{
 		{"Start", []string{"tutorial", "install", "concepts"}},
-		{"Collect", []string{"scraping", "ingestion", "opentelemetry"}},
+		{"Collect", []string{"scraping", "ingestion", "opentelemetry", "clients"}},
 		{"Query", []string{"queries", "counting", "web-ui", "browser-client"}},
 		{"Alert", []string{"rules", "slos", "webhooks"}},
 		{"Kubernetes", []string{"kubernetes", "kubernetes-discovery"}},
 		{"Access", []string{"security", "teams"}},
-		{"Operate", []string{"sizing", "cardinality", "cluster", "storage", "retention", "backup", "standby", "remote-write", "upgrading"}},
+		{"Operate", []string{"sizing", "cardinality", "cluster", "storage", "retention", "corrections", "backup", "standby", "remote-write", "upgrading"}},
 		{"Migrate", []string{"migration", "csv", "leaving"}},
 		{"Repair", []string{"incidents", "self-alerts", "recovery", "runbooks", "errors"}},
 		{"Reference", []string{"configuration", "commands", "http-api", "metrics", "limits", "live-protocol", "dashboard-format", "embedding"}},
