@@ -37,6 +37,29 @@ func TestReadmeMatchesResults(t *testing.T) {
 	checkFile(t, readme, before+strings.Join(parts, "\n")+after)
 }
 
+func TestReadmeLeadMatchesResults(t *testing.T) {
+	fleet := load(t, "fleet")
+	victoria := fleet.peer("VictoriaMetrics")
+	ingestion := func(column string) string {
+		return percent(fleet.number(fleet.row("Server", "Strandline")[column]) / fleet.number(fleet.row("Server", victoria)[column]))
+	}
+
+	kubernetes := load(t, "kubernetes").section("Two days")
+	latency := kubernetes.number(kubernetes.subsection("Queries").row("Strandline relative to", victoria)["Latency"])
+
+	lead, _, _ := strings.Cut(read(t, readme), "```")
+	for _, want := range []string{
+		"Compared with " + victoria,
+		ingestion("CPU, settled") + " of the CPU time",
+		ingestion("Peak memory (MiB)") + " of the memory",
+		percent(latency) + " of the time",
+	} {
+		if !strings.Contains(lead, want) {
+			t.Errorf("the start of the README must contain %q", want)
+		}
+	}
+}
+
 func checkFile(t *testing.T, path, want string) {
 	t.Helper()
 	if *rewrite {
