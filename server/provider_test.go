@@ -128,7 +128,7 @@ func (p *fakeProvider) node() *Server {
 	s, err := newWithStubs(&Options{ExternalURL: &url.URL{Scheme: "https", Host: "here.example", Path: "/db/"}, Audit: slog.New(slog.NewJSONHandler(&p.audit, nil))})
 	require.NoError(p.t, err)
 	p.reload(s)
-	sessions := auth.NewSessions(p.store, p.clock)
+	sessions := auth.NewSessions(p.store, "", p.clock)
 	p.t.Cleanup(sessions.Close)
 	s.SetSessions(sessions)
 	s.mountStubs(respondOK, respondWith("served"))

@@ -142,6 +142,7 @@ func (s *Server) SetAuth(a *auth.Authenticator) error {
 		return errLastProvider
 	}
 	s.auth.Store(a)
+	s.endRemovedSessions()
 	return nil
 }
 

@@ -20,7 +20,17 @@ const storeTimeout = 15 * time.Second
 
 // SetSessions sets the store of web UI sessions. Signing in is not possible until it is called. It
 // is safe for concurrent use.
-func (s *Server) SetSessions(k *auth.Sessions) { s.sessions.Store(k) }
+func (s *Server) SetSessions(k *auth.Sessions) {
+	s.sessions.Store(k)
+	s.endRemovedSessions()
+}
+
+// endRemovedSessions permanently ends the sessions of the credentials that the current access rules no longer list.
+func (s *Server) endRemovedSessions() {
+	if k := s.sessions.Load(); k != nil {
+		k.UpdateCredentials(s.auth.Load)
+	}
+}
 
 // signedIn returns the identity of the request's session, if the request comes from the web UI.
 func (s *Server) signedIn(a *auth.Authenticator, h *fasthttp.RequestHeader) (auth.Identity, error) {
@@ -73,6 +83,8 @@ type sessionResponse struct {
 	Scope    string      `json:"scope,omitempty"` // of a read with the same headers and parameters
 	// TeamNames has the names of the renamed teams in Team and Teams, by ID.
 	TeamNames map[string]string `json:"teamNames,omitempty"`
+	// UserID distinguishes users with the same name, so that the web UI can keep their data apart.
+	UserID string `json:"userID,omitempty"`
 }
 
 // writeIdentity responds with the caller's name and roles, which are empty for an unknown caller.
@@ -86,6 +98,7 @@ func (s *Server) writeIdentity(ctx *fasthttp.RequestCtx, id auth.Identity) {
 	teams := readableTeams(a, id)
 	response := sessionResponse{
 		Name:      id.Name,
+		UserID:    a.UserID(id),
 		Roles:     id.Role.Covered(),
 		SignedIn:  id.InSession(),
 		SSO:       a != nil && a.HasSingleSignOn(),

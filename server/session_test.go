@@ -45,7 +45,7 @@ func newGuarded(t *testing.T, store auth.Store) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := auth.NewSessions(store, nil)
+	k := auth.NewSessions(store, "", nil)
 	t.Cleanup(k.Close)
 	s.SetSessions(k)
 	s.mountStubs(respondOK, fakeAPI)
@@ -187,9 +187,9 @@ func TestWhoIsSignedIn(t *testing.T) {
 	s := newGuarded(t, hooktest.NewStore())
 	for shown, want := range map[string]string{
 		"": `{"name":"","roles":[],"signedIn":false}`, "Bearer other": `{"name":"","roles":[],"signedIn":false}`,
-		"Bearer read":  `{"name":"a read","roles":["read"],"signedIn":false}`,
-		"Bearer write": `{"name":"a write","roles":["write"],"signedIn":false}`,
-		"Bearer admin": `{"name":"a admin","roles":["read","write","editor","admin"],"signedIn":false}`,
+		"Bearer read":  `{"name":"a read","roles":["read"],"signedIn":false,"userID":"2531528285f38099"}`,
+		"Bearer write": `{"name":"a write","roles":["write"],"signedIn":false,"userID":"5fae68a658c33a1d"}`,
+		"Bearer admin": `{"name":"a admin","roles":["read","write","editor","admin"],"signedIn":false,"userID":"9baff207063fb3c4"}`,
 	} {
 		if got := string(s.as("GET "+pathSession, map[string]string{"Authorization": shown}).Body()); got != `{"data":`+want+`,"status":"success"}` {
 			t.Errorf("%q: got %s", shown, got)
@@ -271,7 +271,7 @@ func TestStayingSignedIn(t *testing.T) {
 			t.Errorf("%s: got %d", path, got)
 		}
 	}
-	k := auth.NewSessions(store, nil)
+	k := auth.NewSessions(store, "", nil)
 	defer k.Close()
 	s.SetSessions(k)
 	s.mountStubs(respondOK, fakeAPI)

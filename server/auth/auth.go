@@ -156,6 +156,21 @@ func (i Identity) account() entry {
 	return entryOf("subject", string(i.entry[:]), i.Subject)
 }
 
+// UserID identifies the person behind a caller, whichever team they choose and after their password has changed. Each token counts
+// as another person. It is empty for an unknown caller, and if a is nil.
+func (a *Authenticator) UserID(id Identity) string {
+	if a == nil || id.entry == (entry{}) {
+		return ""
+	}
+	if id.source != local {
+		return entryOf("subject", "", id.Subject).short()
+	}
+	if user := a.users[id.Name]; user.entry() == id.entry {
+		return entryOf("name", id.Name, "").short()
+	}
+	return id.entry.short()
+}
+
 // InSession reports whether a session's token was shown, and not the secret.
 func (i Identity) InSession() bool { return i.session != session{} }
 

@@ -50,11 +50,16 @@ type Store model.WatchableRecordStore
 type Sessions struct {
 	store Store
 	clock clock.Clock
+	node  string
 	stop  func()
-	mu    struct {
+
+	credentialsChanged chan struct{}
+
+	mu struct {
 		sync.Mutex
 		changed <-chan struct{}
 		kept    records
+		own     *nodeCredentials // nil before UpdateCredentials
 	}
 }
 
@@ -62,6 +67,8 @@ type Sessions struct {
 type records struct {
 	key   []byte // nil: nobody has needed it yet
 	ended map[string]ended
+
+	credentials map[string]nodeCredentials
 }
 
 // ended holds when the sessions that were ended would have expired, in Unix seconds by id. Under ""
@@ -76,6 +83,8 @@ type session struct {
 	shortBy time.Duration
 	// account has the revocations. It is that of the first matching mapping, whichever team a request chooses.
 	account entry
+	// credential is the user, the token or the first matching mapping.
+	credential entry
 }
 
 const (
@@ -84,12 +93,12 @@ const (
 	tokenSize = saidSize + sha256.Size
 )
 
-// NewSessions returns the sessions of a store. A nil clock is the machine's.
-func NewSessions(store Store, c clock.Clock) *Sessions {
+// NewSessions returns the sessions of a store. node is empty on a standalone server. A nil clock selects the system clock.
+func NewSessions(store Store, node string, c clock.Clock) *Sessions {
 	if c == nil {
 		c = clock.Real{}
 	}
-	s := &Sessions{store: store, clock: c}
+	s := &Sessions{store: store, clock: c, node: node, credentialsChanged: make(chan struct{}, 1)}
 	s.mu.changed, s.stop = store.WatchRecords(SessionRecords)
 	s.mu.kept = s.read()
 	return s
@@ -152,9 +161,14 @@ func (s *Sessions) Open(ctx context.Context, who Identity) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	expires, err := s.newExpiry(who.entry)
+	if err != nil {
+		return "", err
+	}
+
 	var id [16]byte
 	rand.Read(id[:])
-	b := binary.BigEndian.AppendUint64(id[:], uint64(s.clock.Now().Add(SessionLife).Unix()))
+	b := binary.BigEndian.AppendUint64(id[:], uint64(expires))
 	signature := signSession(key, &who, b, user)
 	token := base64.RawURLEncoding.EncodeToString(slices.Concat(b, signature, user))
 	if who.matches != nil && who.entry == who.matches.entries[0] {
@@ -186,7 +200,7 @@ func (s *Sessions) Identify(a *Authenticator, token string) (Identity, error) {
 			who.Subject, who.Name = string(user[1:end]), string(user[end:])
 			who.matches = provenMatches(key, signature, who.entry, a.signIn.mappings, proofs)
 		}
-		who.session = session{[16]byte(said), int64(binary.BigEndian.Uint64(said[16:])), SessionLife - a.SessionLength(who), who.account()}
+		who.session = session{[16]byte(said), int64(binary.BigEndian.Uint64(said[16:])), SessionLife - a.SessionLength(who), who.account(), who.entry}
 		if _, err := a.unexpired(who); err == nil && s.Holds(who) {
 			return who, nil
 		}
@@ -197,12 +211,15 @@ func (s *Sessions) Identify(a *Authenticator, token string) (Identity, error) {
 // SessionLength returns how long a session of the caller lasts.
 func (a *Authenticator) SessionLength(id Identity) time.Duration { return a.sessionLengths[id.source] }
 
-// Holds reports whether the session goes on by which somebody was recognised; it does for
-// those who showed the secret itself.
+// Holds reports whether the session of an identity is still valid. It is true for an identity without a session.
 func (s *Sessions) Holds(who Identity) bool {
 	if !who.InSession() {
 		return true
 	}
+	if s.wasRemoved(who.session) {
+		return false
+	}
+
 	gone := s.records().ended[recordOf(who)]
 	_, named := gone[who.session.text()]
 	return !named && who.session.expires > max(gone[""], s.clock.Now().Add(who.session.shortBy).Unix())
@@ -267,6 +284,10 @@ func (s *Sessions) key(ctx context.Context) ([]byte, error) {
 func (s *Sessions) records() records {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.recordsLocked()
+}
+
+func (s *Sessions) recordsLocked() records {
 	select {
 	case <-s.mu.changed:
 		s.mu.kept = s.read()
@@ -287,11 +308,16 @@ func (s *Sessions) read() records {
 	for _, row := range endedTable.List(s.store) {
 		kept.ended[row.Key] = row.Value
 	}
+
+	kept.credentials = map[string]nodeCredentials{}
+	for _, row := range credentialTable.List(s.store) {
+		kept.credentials[row.Key] = row.Value
+	}
 	return kept
 }
 
 func recordOf(who Identity) string {
-	return endedRecords + hex.EncodeToString(who.session.account[:8])
+	return endedRecords + who.session.account.short()
 }
 
 func (s session) text() string { return base64.RawURLEncoding.EncodeToString(s.id[:]) }

@@ -57,7 +57,7 @@ var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
 func newNode(t testing.TB, store Store, o *Options) *node {
 	n := &node{clk: clock.NewManual(noon), a: made(t, o)}
-	n.Sessions = NewSessions(store, n.clk)
+	n.Sessions = NewSessions(store, "", n.clk)
 	t.Cleanup(n.Close)
 	return n
 }

@@ -53,6 +53,7 @@ var tables = []declaration{
 	// Sessions. Each side of a standby pair has its own.
 	{"auth/session/key", backedUp, restored, notMirrored},
 	{"auth/session/ended/", backedUp, restored, notMirrored},
+	{"auth/session/credentials/", backedUp, restored, notMirrored},
 
 	// Dashboards.
 	{"dashboards/", backedUp, restored, mirroredAsDocument},

@@ -12,7 +12,7 @@ type Sessions struct{ FeatureDefaults }
 
 // StartTasks implements Feature.
 func (Sessions) StartTasks(c *Core) (stop func()) {
-	sessions := auth.NewSessions(c.DB, nil)
+	sessions := auth.NewSessions(c.DB, c.Node.NodeName(), nil)
 	c.HTTP.SetSessions(sessions)
 	hasUsers := c.HTTP.Authenticator() != nil
 	stopWatch := Background(func(ctx context.Context) {
@@ -23,7 +23,10 @@ func (Sessions) StartTasks(c *Core) (stop func()) {
 		}
 		sessions.Watch(ctx, c.Live.Recheck)
 	})
+	stopStoring := Background(func(ctx context.Context) { sessions.StoreCredentials(ctx, c.o.Log) })
+
 	return func() {
+		stopStoring()
 		stopWatch()
 		sessions.Close()
 	}
