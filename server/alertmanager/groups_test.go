@@ -82,6 +82,10 @@ func TestSetKeepsQueuesAndDrainsRemovedAlertmanagers(t *testing.T) {
 func TestSilenceOmitsLabelsThatRelabelingRemoves(t *testing.T) {
 	bodies := make(chan string, 2)
 	url := serveFunc(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			io.WriteString(w, "[]")
+			return
+		}
 		body, _ := io.ReadAll(r.Body)
 		bodies <- string(body)
 		io.WriteString(w, `{"silenceID": "1"}`)
@@ -101,6 +105,7 @@ func TestSilenceOmitsLabelsThatRelabelingRemoves(t *testing.T) {
 
 func TestSilencesMatchRelabeledAlerts(t *testing.T) {
 	var stored atomic.Value // the last silence
+	stored.Store([]byte(`{"id": "unrelated"}`))
 	url := serveFunc(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {
 			fmt.Fprintf(w, `[{"status": {"state": "active"}, %s]`, stored.Load().([]byte)[1:])

@@ -100,6 +100,8 @@ func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
 		succeed(rc, fasthttp.StatusCreated, changedSilences{IDs: ids, Warning: warning})
 	case len(ids) == 0 && !slices.ContainsFunc(errs, func(err error) bool { return !errors.As(err, new(rejectedError)) }):
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", "invalid silence: "+err.Error())
+	case len(ids) == 0 && errors.Is(err, errUnconfirmed):
+		httpjson.Error(rc, fasthttp.StatusBadGateway, "unavailable", err.Error())
 	case len(ids) == 0:
 		httpjson.Error(rc, fasthttp.StatusBadGateway, "unavailable", "failed to create the silence: "+err.Error())
 	default:

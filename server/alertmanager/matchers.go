@@ -17,6 +17,10 @@ func (m matcher) isEquality() bool { return !m.IsRegex && !m.isNegated() }
 
 func (m matcher) isNegated() bool { return m.IsEqual != nil && !*m.IsEqual }
 
+func (m matcher) equals(other matcher) bool {
+	return m.Name == other.Name && m.Value == other.Value && m.IsRegex == other.IsRegex && m.isNegated() == other.isNegated()
+}
+
 // compile returns the equivalent Prometheus matcher.
 func (m matcher) compile() (*labels.Matcher, error) {
 	kind := labels.MatchEqual

@@ -15,6 +15,10 @@ import (
 func TestSilenceMatchers(t *testing.T) {
 	created := make(chan string, 16)
 	api := relabelingAPI(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			io.WriteString(w, "[]")
+			return
+		}
 		body, _ := io.ReadAll(r.Body)
 		created <- string(body)
 		io.WriteString(w, `{"silenceID": "1"}`)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/server/internal/nolinger"
@@ -122,7 +123,10 @@ type Sender struct {
 	client  *http.Client // of groups that have none
 	metrics *metrics
 	done    sync.WaitGroup
-	mu      struct {
+
+	creating singleflight.Group // silences, by Alertmanager and contents
+
+	mu struct {
 		sync.RWMutex
 		groups  []*activeGroup
 		running map[string]int // number of targets per URL, including removed ones that still drain

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -31,6 +32,17 @@ var errNotOwned = errors.New("the silence applies to shared alerts that your tea
 
 // rejectedError means that a request is invalid for an Alertmanager, so repeating it cannot help.
 type rejectedError struct{ error }
+
+// gatewayError means that a proxy has received no response from the Alertmanager.
+type gatewayError struct{ error }
+
+// mayHaveSucceeded reports whether a call that has failed may still take effect.
+func mayHaveSucceeded(err error) bool {
+	if network, ok := errors.AsType[*net.OpError](err); ok && network.Op == "dial" {
+		return false
+	}
+	return errors.As(err, new(*url.Error)) || errors.As(err, new(gatewayError))
+}
 
 // matcher is a label matcher in the Alertmanager API.
 type matcher struct {
@@ -72,7 +84,12 @@ type silenceSource struct {
 // call sends a request to the API of the Alertmanager, and decodes the response into out
 // unless that is nil. It follows no redirects, so that it only contacts configured addresses.
 func (t *target) call(ctx context.Context, method, endpoint string, body []byte, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	return t.callWithin(ctx, callTimeout, method, endpoint, body, out)
+}
+
+// callWithin is call with another timeout.
+func (t *target) callWithin(ctx context.Context, timeout time.Duration, method, endpoint string, body []byte, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := t.newRequest(ctx, method, t.base()+"/api/v2/"+endpoint, body)
 	if err != nil {
@@ -90,6 +107,9 @@ func (t *target) call(ctx context.Context, method, endpoint string, body []byte,
 		err := fmt.Errorf("server returned HTTP status %s: %s", resp.Status, bytes.TrimSpace(text))
 		if resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusUnprocessableEntity {
 			return rejectedError{err}
+		}
+		if resp.StatusCode == http.StatusBadGateway || resp.StatusCode == http.StatusGatewayTimeout {
+			return gatewayError{err}
 		}
 		return err
 	}
@@ -129,69 +149,40 @@ func (s *Sender) distinctTargets() []*target {
 
 func (t *target) silences() silenceSource {
 	source := silenceSource{target: t, URL: t.base(), Silences: []silence{}}
+	active, pending, err := t.listSilences(callTimeout)
+	if err != nil {
+		source.Error = err.Error()
+		if transport, ok := errors.AsType[*url.Error](err); ok {
+			source.Error = transport.Err.Error()
+			source.Unreachable = true
+		}
+		return source
+	}
+
+	source.Silences = append(source.Silences, active...)
+	source.Pending = pending
+	return source
+}
+
+// listSilences requests the silences that have not expired.
+func (t *target) listSilences(timeout time.Duration) (active, pending []silence, _ error) {
 	var all []struct {
 		silence
 		Status struct{ State string }
 	}
-	if err := t.call(context.Background(), http.MethodGet, "silences", nil, &all); err != nil {
-		source.Error = err.Error()
-		if transport := (*url.Error)(nil); errors.As(err, &transport) {
-			source.Error, source.Unreachable = transport.Err.Error(), true
-		}
-		return source
+	if err := t.callWithin(context.Background(), timeout, http.MethodGet, "silences", nil, &all); err != nil {
+		return nil, nil, err
 	}
+
 	for _, one := range all {
-		if one.Status.State == "active" {
-			source.Silences = append(source.Silences, one.silence)
-		} else if one.Status.State == "pending" {
-			source.Pending = append(source.Pending, one.silence)
+		switch one.Status.State {
+		case "active":
+			active = append(active, one.silence)
+		case "pending":
+			pending = append(pending, one.silence)
 		}
 	}
-	return source
-}
-
-// createSilence creates a silence once per Alertmanager cluster, because the members of a cluster
-// replicate silences and standalone Alertmanagers do not. It returns the new IDs and the failures.
-func (s *Sender) createSilence(one silence, alerts func() []activeAlert) (ids []string, errs []error) {
-	targets := s.distinctTargets()
-	covered := map[string]bool{} // by cluster member name
-	for _, t := range targets {
-		var status struct {
-			Cluster struct {
-				Name  string
-				Peers []struct{ Name string }
-			}
-		}
-		// If the status is unavailable, a duplicate silence is better than a missing one.
-		if len(targets) > 1 && t.call(context.Background(), http.MethodGet, "status", nil, &status) == nil && covered[status.Cluster.Name] {
-			continue
-		}
-		id, err := t.createSilence(one, alerts)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", t.base(), err))
-			continue
-		}
-		ids = append(ids, id)
-		for _, peer := range status.Cluster.Peers {
-			covered[peer.Name] = true
-		}
-	}
-	return ids, errs
-}
-
-func (t *target) createSilence(one silence, alerts func() []activeAlert) (id string, err error) {
-	matchers, err := t.group.Load().sentMatchers(one.Matchers, alerts)
-	if err != nil {
-		return "", rejectedError{err}
-	}
-	one.Matchers = slices.Concat(matchers, one.added)
-	body, err := json.Marshal(one)
-	if err != nil {
-		return "", err
-	}
-	var created struct{ SilenceID string }
-	err = t.call(context.Background(), http.MethodPost, "silences", body, &created)
-	return created.SilenceID, err
+	return active, pending, nil
 }
 
 // expireSilence expires a silence in every Alertmanager that lists it, if it is visible and owned.
