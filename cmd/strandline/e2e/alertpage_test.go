@@ -72,7 +72,7 @@ func checkPagedUser(p *tab, editor rulerClient, base, alertmanager string) {
 	p.await("the comment field", `document.activeElement.name === 'comment'`)
 	p.enter("deploy")
 	p.awaitText(".delivery", "silenced this alert")
-	p.click(".detail-page button", "Expire silence")
+	p.clickAndConfirm(".detail-page button", "Expire silence")
 	p.awaitText(".delivery", "has received this alert")
 
 	p.click(".detail-page button", "Silence")
@@ -151,8 +151,8 @@ func checkRuleDraft(p *tab, editor rulerClient, base string) {
 	editor.send(http.StatusAccepted, "POST", "/api/v1/rule_groups?namespace=alerts", "{name: Deep, rules: [{alert: Deep, expr: queue > 300}, {alert: Other, expr: queue > 400}]}")
 
 	p.call("Network.clearBrowserCookies", map[string]any{})
-	p.awaitText(".rule-form", "Sign in to save") // after the next poll
-	p.signIn("", secret("shop"))
+	p.signIn("", secret("shop")) // after the next poll
+	p.click(".other-draft button", "Open draft")
 	p.click(".rule-form button", "Save rule")
 	p.awaitText(".conflict", "Someone else changed this rule", "queue > 300")
 	p.click(".conflict button", "Replace it with my draft")
@@ -199,7 +199,7 @@ func checkJoinPreview(p *tab, base string) {
 			p.awaitText(".backtest", "Cannot determine", c.empty+" returns nothing")
 		}
 	}
-	p.click(".rule-form button", "Cancel")
+	p.clickAndConfirm(".rule-form button", "Discard changes")
 	p.await("the focus on New alert", `document.activeElement.innerText === 'New alert'`)
 }
 

@@ -84,6 +84,9 @@ func TestPageAlerts(t *testing.T) {
 		return nil
 	})
 	button("Delete subscription")
+	p.await("the focus on Cancel", `document.activeElement.matches('dialog.confirm button:not(.danger)')`)
+	p.press("Tab", 9, "")
+	p.press("Enter", 13, "\r")
 	p.await("nothing", row+` === null && document.querySelector('main').innerText.includes('No subscriptions yet')`)
 	if got := p.read(`faults.join()`); got != "" {
 		t.Errorf("the page did what it must not: %s", got)

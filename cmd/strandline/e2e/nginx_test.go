@@ -154,7 +154,7 @@ func checkEditorSilence(p *tab, editor rulerClient) {
 	p.enter("deploy")
 	p.awaitText(".details", "by ann: deploy")
 	p.awaitText(".choice", "silenced 1")
-	p.click(".details button", "Expire silence")
+	p.clickAndConfirm(".details button", "Expire silence")
 	p.awaitText(".choice", "silenced 0")
 
 	p.click(".tabs a", "Silences")
@@ -162,7 +162,7 @@ func checkEditorSilence(p *tab, editor rulerClient) {
 	p.click("[name=comment]", "")
 	p.enter("maintenance")
 	p.awaitText(".silence", `namespace="shop-prod"`, "maintenance")
-	p.click(".silence button", "Expire silence")
+	p.clickAndConfirm(".silence button", "Expire silence")
 	p.awaitText("main", "No active or planned silences")
 }
 
@@ -201,7 +201,7 @@ func checkEditorSLO(p *tab, editor rulerClient) {
 	p.awaitText("tbody tr", "target 95")
 	editor.await("/api/v1/slo/"+url.PathEscape(awkwardName), `"target":95`)
 	p.editSLO()
-	p.click("form button", "Delete SLO")
+	p.clickAndConfirm("form button", "Delete SLO")
 	p.awaitText("main", "No SLOs yet")
 }
 

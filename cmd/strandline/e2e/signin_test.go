@@ -70,7 +70,7 @@ func (p *tab) status(method, path string) string {
 }
 
 // TestSignIn: people of each role sign in on the page, stay so when it is loaded anew and while the
-// server starts again, are asked again once the password changes, with what they saw still there, and sign out for good.
+// server starts again, are asked again once the password changes, which hides their data, and sign out for good.
 //
 //tier:browser
 func TestSignIn(t *testing.T) {
@@ -108,7 +108,7 @@ func TestSignIn(t *testing.T) {
 
 	passwords(t, file, "other")
 	s.signal(syscall.SIGHUP)
-	p.await("the question, and what was there", asked+` && document.querySelector('.legend tbody').innerText.includes('7')`)
+	p.await("only the sign-in form", asked+` && document.querySelector('.legend') === null`)
 	p.signIn("read", "other")
 	p.await("live data with the new password", shown)
 

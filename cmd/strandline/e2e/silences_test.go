@@ -136,7 +136,7 @@ func checkSilences(p *tab, s *strandline, managerURL string) {
 	awaitAlerts("active=false", 1)
 	p.click(".choice button", "silenced 1")
 	p.await("only the silenced alert", `document.querySelectorAll('.row').length === 1 && /silenced.*pod=a/s.test(document.querySelector('.row').innerText)`)
-	p.click(".details button", "Expire silence")
+	p.clickAndConfirm(".details button", "Expire silence")
 	p.awaitText(".choice", "silenced 0")
 	awaitAlerts("silenced=false", 2)
 
@@ -149,7 +149,7 @@ func checkSilences(p *tab, s *strandline, managerURL string) {
 	p.press("Enter", 13, "\r")
 	p.awaitText(".silence", "planned", `pod="a"`, "upgrade")
 	awaitAlerts("silenced=false", 2)
-	p.click(".silence button", "Expire silence")
+	p.clickAndConfirm(".silence button", "Expire silence")
 	p.awaitText("main", "No active or planned silences")
 
 	// JavaScript has no POSIX classes, so only the server can match this regex.
@@ -162,7 +162,7 @@ func checkSilences(p *tab, s *strandline, managerURL string) {
 	p.open(s.base + "/alerts")
 	p.awaitText(".choice", "silenced 1")
 	p.click(".row", "pod=a")
-	p.click(".details button", "Expire silence")
+	p.clickAndConfirm(".details button", "Expire silence")
 	awaitAlerts("silenced=false", 2)
 }
 
@@ -234,7 +234,7 @@ func checkEditAlert(p *tab, s *strandline) {
 	p.read(`document.querySelector('[name=version]').focus(), ''`)
 	p.press("ArrowDown", 40, "")
 	p.awaitText(".backtest", "Would have fired once")
-	p.click(".rule-form button", "Replace the group")
+	p.clickAndConfirm(".rule-form button", "Replace the group")
 	awaitStored(original)
 	p.await("the restored rule", `!document.querySelector('.rule-form') && !/1000/.test(document.querySelector('.row.rule').innerText)`)
 

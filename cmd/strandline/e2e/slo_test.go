@@ -117,7 +117,7 @@ func TestPageDefinesSLO(t *testing.T) {
 	_, text := callAPI(t, s, "GET slo", "")
 	require.Contains(t, text, `"state":"no_data"`)
 	p.editSLO()
-	p.click("form button", "Delete SLO")
+	p.clickAndConfirm("form button", "Delete SLO")
 	p.awaitText("main", "No SLOs yet")
 
 	res, err := http.Post(s.base+"/config/v1/rules/shop", "application/yaml", strings.NewReader("{name: g, interval: 1m, rules: [{record: requests, expr: 'rate(latency_count[1h])'}]}"))

@@ -44,7 +44,7 @@ func checkSLOTarget(p *tab, editor rulerClient, base string) {
 	p.await("the empty form", `document.activeElement.matches('.slo-form [name=name]') && document.activeElement.value === ''`)
 	p.click(goodEventsField, "")
 	p.acceptCompletion("goo", "good")
-	p.click(".slo-form button", "Cancel")
+	p.clickAndConfirm(".slo-form button", "Discard changes")
 	p.awaitText("tbody tr td", "exhausted")
 	require.Equal(t, "true", p.read(`String(document.querySelector('.budget-bar').checkVisibility())`), "whether the bar is visible")
 	p.open(base + "/alerts?show=objectives&open=shop//checkout")

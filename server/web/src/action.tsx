@@ -5,10 +5,10 @@ import { errorMessage } from './server'
 import { useSession } from './session'
 
 /** The result of work that can be undone. text reports what happened, such as "Deleted Checkout." */
-export interface Undoable { text: string, undo: () => Promise<unknown> }
+export interface Undoable { text: string, undo: Work }
 
-/** Makes a change. It reports a failure by throwing, and offers Undo by resolving to an Undoable. */
-export type Work = () => Promise<unknown>
+/** Makes a change. It reports a failure by throwing, and offers Undo by returning an Undoable. It can be asynchronous. */
+export type Work = () => unknown
 
 /** Runs the changes of one form or list, one at a time. */
 export interface Action {
@@ -102,27 +102,31 @@ export const submitTo = (action: Action, work: Work) => (e: Event): void => {
 interface ButtonProps {
   action: Action
   work?: Work // without it, the button submits its form
-  confirm?: string // a question that states what is destroyed; required for destructive work that cannot be undone
+  // A question that states what is destroyed. It is required for destructive work that cannot be undone. A function is called at the click.
+  confirm?: string | (() => string | undefined) | undefined
   disabled?: boolean
   class?: string
+  id?: string // for Action.run, if the button also shows the work of other controls
   form?: string
   title?: string
   'aria-label'?: string
+  'aria-disabled'?: boolean
   children: ComponentChildren
 }
 
 /** A button that shows when its work is running, and is disabled while other work of its action is. See useAction. */
 export function ActionButton({ action, work, confirm, disabled = false, children, ...attributes }: ButtonProps): JSX.Element {
   const ownId = useId()
-  const id = work ? ownId : submitButton
+  const id = work ? attributes.id ?? ownId : submitButton
   // The question keeps its work, because a poll can put another row in this place while the dialog is open.
   const [asked, setAsked] = useState<{ question: string, work: Work } | null>(null)
   const isRunning = action.running === id
 
   const click = (): void => {
     if (!work || action.running !== null) return
-    if (confirm === undefined) action.run(work, id)
-    else setAsked({ question: confirm, work })
+    const question = typeof confirm === 'function' ? confirm() : confirm
+    if (question === undefined) action.run(work, id)
+    else setAsked({ question, work })
   }
   const answer = (confirmed: boolean): void => {
     setAsked(null)
@@ -156,7 +160,7 @@ function Confirmation({ question, answer, children }: { question: string, answer
 export function ActionStatus({ of: action }: { of: Action }): JSX.Element {
   const { error, undoable } = action
   return <>
-    {error !== '' && <p class="error" role="alert">{error}</p>}
+    {error !== '' && <p class="error long" role="alert">{error}</p>}
     {undoable && <p class="undo" role="status">
       {undoable.text} <ActionButton action={action} work={undoable.undo}>Undo</ActionButton>{' '}
       <button type="button" class="quiet" onClick={action.clear}>Dismiss</button>

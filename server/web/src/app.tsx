@@ -48,7 +48,8 @@ export function App({ session }: { session: Session }): JSX.Element {
       <DemoNotice />
       {View ? <View key={JSON.stringify(shown)} />
       : <Page>{failed && <p class="error" role="alert">Failed to load this view. The server may be unreachable or may have been upgraded. Reload the page.</p>}</Page>}
-    </SignInGate><Find open={finding} show={find} /></Finding></StaleValues></Changed>
+      <Find open={finding} show={find} />
+    </SignInGate></Finding></StaleValues></Changed>
   </SessionOf>
 }
 
@@ -58,7 +59,7 @@ function StaleValues({ children }: { children: ComponentChildren }): JSX.Element
   return <ReportStale value={report}><StaleSince value={since}>{children}</StaleSince></ReportStale>
 }
 
-/** Renders views only after the first sign-in, so that they send no unauthorized requests. They stay mounted if the session expires, until a user with another team or scope signs in. */
+/** Renders the views only during a session, so that nobody else sees them. Their unsaved work is in drafts, which outlast them. */
 function SignInGate({ children }: { children: ComponentChildren }): JSX.Element | null {
   const session = useSession()
   const url = useAddress()
@@ -67,6 +68,6 @@ function SignInGate({ children }: { children: ComponentChildren }): JSX.Element 
   useLayoutEffect(() => {
     if (target !== null) go(target, 'replace')
   }, [target])
-  if (session.entered && target === null) return <Fragment key={JSON.stringify([session.team, session.scope])}>{children}</Fragment>
+  if (session.entered && target === null) return <Fragment key={JSON.stringify([session.who !== null, session.team, session.scope])}>{children}</Fragment>
   return session.denied ? <Page>{null}</Page> : null
 }

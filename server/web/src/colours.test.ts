@@ -1,6 +1,8 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { Colours } from './colours'
+import { fakeStorage } from './fakestorage'
 import { Palette } from './palette'
+import { tabData } from './userdata'
 import type { Row } from './result'
 
 afterEach(() => {
@@ -29,8 +31,8 @@ test('a series has the same color in graphs that share a palette', () => {
 })
 
 test('series that appeared one by one keep their colors after a reload', () => {
-  const stored = new Map<string, string>()
-  vi.stubGlobal('sessionStorage', { getItem: (key: string) => stored.get(key) ?? null, setItem: (key: string, value: string) => stored.set(key, value) })
+  vi.stubGlobal('sessionStorage', fakeStorage())
+  tabData.claim({ name: '' })
   const colours = new Colours(new Palette('test'))
   const many = Array.from({ length: 12 }, (_, i) => `pod${i}`)
   const before = many.map((_, i) => slotsOf(colours, 'cpu', many.slice(0, i + 1))).at(-1)

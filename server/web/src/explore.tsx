@@ -90,7 +90,7 @@ function Contents(): JSX.Element {
   const then = spanBefore({ ...view, end: until ?? view.end }, view.before, step)
   useEffect(() => earlier.show(view.before > 0 ? stepped : [], then, step), [stepped, then.end])
   useEffect(() => {
-    const timer = setTimeout(() => view.queries.forEach(query => remember(session, query)), rememberAfter)
+    const timer = setTimeout(() => view.queries.forEach(query => remember(query)), rememberAfter)
     return () => clearTimeout(timer)
   }, [view.queries.join('\n')])
   const frame = useMemo(() => view.before > 0 ? beside(queries.frame, earlier.frame, view.before) : queries.frame, [queries.frame, earlier.frame, view.before])
@@ -109,7 +109,7 @@ function Contents(): JSX.Element {
 
   const change = (i: number, query: string, typing = false): void => {
     if (typing && query === view.queries[i]) return
-    if (!typing) remember(session, query)
+    if (!typing) remember(query)
     show({ ...now.current, queries: now.current.queries.map((q, k) => k === i ? query : q) }, typing ? 'typing' : 'push')
     if (!typing && panes[i]?.error && query === view.queries[i]) queries.again()
   }

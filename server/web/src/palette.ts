@@ -1,12 +1,6 @@
-const maxEntries = 2000
+import { tabData } from './userdata'
 
-function load(key: string): Map<number, number> {
-  try {
-    return new Map(JSON.parse(sessionStorage.getItem(key) ?? '[]') as [number, number][])
-  } catch { // storage is disabled, or the entry is invalid
-    return new Map()
-  }
-}
+const maxEntries = 2000
 
 /** Remembers the first color slot of each series, by the hash of its name. Graphs that share a palette prefer the same colors. */
 export class Palette {
@@ -15,8 +9,8 @@ export class Palette {
 
   /** A palette with a name is stored for the browser tab, so it survives a reload. */
   constructor(name?: string) {
-    this.key = name === undefined ? null : `strandline colors ${name}`
-    this.slots = this.key === null ? new Map<number, number>() : load(this.key)
+    this.key = name === undefined ? null : `colors ${name}`
+    this.slots = new Map(this.key === null ? null : tabData.read(this.key) as [number, number][] | null)
   }
 
   get(series: number): number | undefined {
@@ -32,9 +26,6 @@ export class Palette {
       if (this.slots.size <= maxEntries) break
       this.slots.delete(series)
     }
-    if (this.key === null) return
-    try {
-      sessionStorage.setItem(this.key, JSON.stringify([...this.slots]))
-    } catch { /* the colors last until the page is reloaded */ }
+    if (this.key !== null) tabData.write(this.key, [...this.slots])
   }
 }

@@ -24,7 +24,7 @@ export interface Credentials { name: string, secret: string }
 export type Role = 'read' | 'write' | 'editor' | 'admin'
 
 /** The caller and their roles. teams is set if they can choose among several; "" stands for all teams. */
-export interface Who { name: string, roles: Role[], signedIn: boolean, sso?: boolean, team?: string, teams?: string[], teamNames?: Record<string, string>, scope?: string }
+export interface Who { name: string, userID?: string, roles: Role[], signedIn: boolean, sso?: boolean, team?: string, teams?: string[], teamNames?: Record<string, string>, scope?: string }
 
 /** Base64 of a text in UTF-8. */
 const coded = (text: string): string => btoa(Array.from(new TextEncoder().encode(text), b => String.fromCharCode(b)).join(''))

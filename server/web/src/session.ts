@@ -5,14 +5,14 @@ import { liveConnection } from './live'
 import { denied, errorMessage, Server, type Role, type Who } from './server'
 import type { MetadataUnits } from './suggest'
 import { keepTeam } from './team'
-import { forgetUserData, userOf } from './userdata'
+import { claimUserData, followOtherTabs, forgetUserData, isSameUser } from './userdata'
 
 /** What all views share: the server, one connection for live queries, and who is signed in. */
 export class Session {
   who: Who | null = null // null until the server has responded
-  entered = false // there is, or was, somebody to show something to
-  user = '' // see userOf
-  team = '' // with user and scope, of the last user who could read; views keep their data when the session expires
+  entered = false // the views are displayed; false until someone has signed in, and after their session has ended
+  expired = false // a session has ended without a sign-out
+  team = ''
   scope = ''
   signOutError = '' // why the last session was not revoked
   polled = 0 // live queries that are asked again and again, as the server follows no more
@@ -20,6 +20,8 @@ export class Session {
   readonly live: Connection
   readonly units: MetadataUnits = new Map()
   private readonly listeners = new Set<() => void>()
+  private user: Who | null = null // the only user whose data this page has ever had
+  private reloading = false
 
   constructor() {
     this.live = liveConnection(this.server, () => {
@@ -28,6 +30,14 @@ export class Session {
     })
     addEventListener('focus', () => {
       if (this.denied) void this.check() // people sign in in another tab
+    })
+
+    const follow = (): void => {
+      if (followOtherTabs()) this.reload()
+    }
+    addEventListener('storage', follow)
+    addEventListener('pageshow', e => {
+      if (e.persisted) follow() // a page that the Back button restores has missed the events of the other tabs
     })
   }
 
@@ -77,7 +87,7 @@ export class Session {
     try {
       this.admit(await this.server.who())
     } catch { // the views show how the connection fares
-      this.entered = true
+      this.entered ||= !this.who
       this.changed()
       if (!this.who) setTimeout(() => void this.check(), 5000)
     }
@@ -88,7 +98,7 @@ export class Session {
     try {
       await this.server.signOut()
       forgetUserData()
-      location.reload() // keeps the URL
+      this.reload()
     } catch (e) {
       const who = await this.server.who()
       if (who.signedIn) throw e
@@ -96,6 +106,7 @@ export class Session {
       forgetUserData()
       this.signOutError = errorMessage(e)
       this.entered = false
+      this.expired = false
       this.admit(who)
     }
   }
@@ -105,18 +116,30 @@ export class Session {
     if (denied(e) && !this.denied) void this.check()
   }
 
-  /** Sets the user, and resumes the views if that user can read. */
+  /** Sets the user. The views are displayed only while that user can read, and never with the data of another one. */
   admit(who: Who): void {
-    const returns = (this.denied || this.live.state.is === 'denied') && who.roles.includes('read')
-    this.who = who
-    if (!this.denied) {
-      this.user = userOf(who)
-      this.team = who.team ?? ''
-      this.scope = who.scope ?? ''
+    if (this.reloading) return
+
+    const canRead = who.roles.includes('read')
+    if (canRead) {
+      const hadOtherUser = claimUserData(who) || this.user !== null && !isSameUser(this.user, who)
+      if (hadOtherUser) {
+        this.reload()
+        return
+      }
+      this.user = who
       this.adoptTeam(who)
       this.signOutError = ''
+    } else {
+      this.expired ||= this.entered && this.user !== null
+      document.title = 'Strandline'
     }
-    this.entered ||= !this.denied
+
+    const returns = canRead && (this.denied || this.live.state.is === 'denied')
+    this.who = who
+    this.team = who.team ?? ''
+    this.scope = who.scope ?? ''
+    this.entered = canRead
     if (returns) this.live.retry()
     this.changed()
   }
@@ -125,6 +148,14 @@ export class Session {
   polls(more: number): void {
     this.polled += more
     this.changed()
+  }
+
+  /** Discards everything that the page has in memory, such as caches and the live connection. It keeps the URL. */
+  private reload(): void {
+    this.reloading = true
+    this.entered = false // the server may be slow to respond
+    this.changed()
+    location.reload()
   }
 
   /** Uses the team that the server reports, which is the first one if the chosen team is no longer available. */

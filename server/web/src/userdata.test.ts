@@ -1,23 +1,63 @@
-import { afterEach, expect, test, vi } from 'vitest'
-import { forgetUserData, historyKey, userOf } from './userdata'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { fakeStorage } from './fakestorage'
+import { hasUnsavedWork, keepDraft, listDrafts, readDraft } from './unsaved'
+import { browserData, claimUserData, followOtherTabs, forgetUserData, tabData, UserStorage } from './userdata'
 
-afterEach(() => vi.unstubAllGlobals())
+const ann = { name: 'ann', userID: '1' }
+const otherTab = (): UserStorage => new UserStorage(() => localStorage, true)
 
-const keyOf = (name: string, team = ''): string => historyKey(userOf({ name, team, roles: ['read'], signedIn: true }))
-
-test('each user has a query history', () => {
-  const anonymous = historyKey(userOf({ name: '', roles: ['admin'], signedIn: false }))
-  expect(anonymous).toBe('strandline-query-history')
-  expect(new Set([anonymous, keyOf(''), keyOf('a'), keyOf('b'), keyOf('a', 'shop')]).size).toBe(5)
+beforeEach(() => {
+  vi.stubGlobal('localStorage', fakeStorage({ 'strandline': 'preferences', 'strandline /other/ owner': '{}', 'strandline-query-history': '["up"]' }))
+  vi.stubGlobal('sessionStorage', fakeStorage())
+  claimUserData(ann)
+  keepDraft('rule a', { url: 'secret' })
+  browserData.write('history', ['up'])
 })
 
-test('signing out removes the histories and the drafts, but not the preferences', () => {
-  const stored = { [keyOf('a')]: '["up"]', 'strandline-query-history': '["up"]', 'strandline-preferences': '{}' }
-  Object.defineProperty(stored, 'removeItem', { value: (key: string) => Reflect.deleteProperty(stored, key) })
-  const clear = vi.fn()
-  vi.stubGlobal('localStorage', stored)
-  vi.stubGlobal('sessionStorage', { clear })
+afterEach(() => {
   forgetUserData()
-  expect(Object.keys(stored)).toEqual(['strandline-preferences'])
-  expect(clear).toHaveBeenCalledOnce()
+  vi.unstubAllGlobals()
+})
+
+test.each([ann, { name: 'ann' }])('the same user %j keeps the data', user => {
+  expect(claimUserData(user)).toBe(false)
+  expect(followOtherTabs()).toBe(false)
+  expect([readDraft('rule a'), browserData.read('history')]).toEqual([{ url: 'secret' }, ['up']])
+})
+
+test.each([{ name: 'ann', userID: '2' }, { name: 'bob' }, { name: '' }])('another user %j gets none of the data', user => {
+  expect(claimUserData(user)).toBe(true)
+  expect([readDraft('rule a'), browserData.read('history')]).toEqual([null, null])
+  expect(JSON.stringify([sessionStorage, localStorage])).not.toMatch(/secret|up/)
+})
+
+test('a new page reads nothing until its user is known', () => {
+  const page = otherTab()
+  expect(page.read('history')).toBeNull()
+  page.claim(ann)
+  expect(page.read('history')).toEqual(['up'])
+})
+
+test('signing out keeps only the preferences and the data of other servers, even after a late write', () => {
+  forgetUserData()
+  keepDraft('rule a', { url: 'secret' })
+  expect(Object.keys(sessionStorage)).toEqual([])
+  expect(Object.keys(localStorage)).toEqual(['strandline', 'strandline /other/ owner'])
+})
+
+test.each([() => otherTab().clear(), () => otherTab().claim({ name: 'bob' })])('a tab follows a change of the user in another one', change => {
+  change()
+  expect(followOtherTabs()).toBe(true)
+  expect(tabData.keys()).toEqual([])
+  expect(Object.keys(sessionStorage)).toEqual([])
+})
+
+test('only changed drafts are unsaved work, even if the storage is full', () => {
+  keepDraft('rule a', { url: 'secret' }, false)
+  expect(hasUnsavedWork()).toBe(false)
+
+  vi.spyOn(sessionStorage, 'setItem').mockImplementation(() => { throw new Error('full') })
+  keepDraft('rule b', { url: 'new' })
+  expect(hasUnsavedWork()).toBe(true)
+  expect(listDrafts('rule b')).toEqual([{ key: 'rule b', draft: { url: 'new' } }])
 })

@@ -3,7 +3,6 @@ import { useEffect } from 'preact/hooks'
 import { base, useAddress } from '../address'
 import { Problems, useServerHealth, useSilences } from '../cluster/health'
 import { restoreFocus } from '../focus'
-import { useLazy } from '../lazy'
 import { Page } from '../page'
 import type { Polled } from '../polled'
 import { useSession } from '../session'
@@ -11,6 +10,7 @@ import { useGrowth } from '../span'
 import { Active } from './active'
 import { AlertPage } from './alertpage'
 import { Objectives } from './objectives'
+import { RuleEditor } from './ruleeditor'
 import { SilenceList } from './silencelist'
 import type { Silences } from './silences'
 import { linkTo, parseView, showFrom, tabs, type Tab } from './state'
@@ -19,13 +19,6 @@ import { RuleList } from './rulelist'
 import './style.css'
 
 const ServerProblems = ({ silences }: { silences: Polled<Silences> }): JSX.Element => <Problems found={useServerHealth(silences).found} />
-
-const loadEditor = async () => (await import('./ruleeditor')).RuleEditor
-
-function NewAlert({ done }: { done: () => void }): JSX.Element {
-  const { loaded: RuleEditor, failed } = useLazy(loadEditor)
-  return RuleEditor ? <RuleEditor done={done} /> : <>{failed && <p class="error" role="alert">Failed to load the rule editor. Reload the page.</p>}</>
-}
 
 // Subscriptions are listed with the rules. Their own view remains for links and the search.
 const listedTabs = (Object.keys(tabs) as Tab[]).filter(t => t !== 'subscriptions')
@@ -53,7 +46,7 @@ export function Alerts(): JSX.Element {
         <a key={t} aria-current={t === current ? 'page' : undefined} href={base + linkTo({ ...view, tab: t, state: '', search: '', open: '', group: '', within: [], creating: false })}>{tabs[t]}</a>)}</nav>
       {mayStore && !view.creating && current !== 'silences' && !isSLOPage && <a class="primary" href={base + linkTo({ ...view, creating: true })}>New {current === 'objectives' ? 'SLO' : 'alert'}</a>}
     </div>
-    {view.creating && current !== 'objectives' && <NewAlert done={closeEditor} />}
+    {view.creating && current !== 'objectives' && <RuleEditor done={closeEditor} />}
     {!scoped && <ServerProblems silences={silences} />}
     {view.tab === 'alerts' && <Active view={view} show={show} silences={silences} />}
     {view.tab === 'rules' && <RuleList view={view} show={show} lacksAlertmanager={silences.data?.alertmanagers.length === 0} />}

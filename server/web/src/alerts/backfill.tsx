@@ -1,12 +1,13 @@
 import type { ComponentChildren, JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useId, useRef, useState } from 'preact/hooks'
+import { ActionButton, ActionError, ActionStatus, submitTo, useAction } from '../action'
 import { serverNow } from '../clock'
 import { plural, time } from '../format'
 import { State } from '../parts'
-import { usePolled } from '../polled'
+import { usePolled, type Polled } from '../polled'
 import { typedSeconds } from '../quantity'
 import type { Labels } from '../result'
-import { errorMessage, type Server } from '../server'
+import type { Server } from '../server'
 import { useSession } from '../session'
 import { UnderstoodDuration } from '../understood'
 import type { Owner } from './stored'
@@ -51,15 +52,16 @@ const selects = (request: BackfillTarget, target: BackfillTarget): boolean =>
   request.slo === target.slo && request.rule === target.rule && (['group', 'file', 'team', 'tenant'] as const).every(key => (request[key] ?? target[key]) === target[key]) &&
   Object.entries(request.labels ?? {}).every(([name, value]) => !target.labels || (target.labels[name] ?? '') === value)
 
-export interface Backfills { latest: (target: BackfillTarget) => Backfill | undefined, again: () => void }
+export interface Backfills extends Polled<unknown> { latest: (target: BackfillTarget) => Backfill | undefined }
 
 /** Polls the backfills, more often while one is running. */
 export function useBackfills(): Backfills {
   const [interval, setInterval] = useState(10_000)
-  const { data, again } = usePolled<{ backfills: Backfill[] }>(useSession().mayStore ? 'backfills' : '', {}, interval)
+  const polled = usePolled<{ backfills: Backfill[] }>(useSession().mayStore ? 'backfills' : '', {}, interval)
+  const { data } = polled
   const list = data?.backfills ?? []
   useEffect(() => setInterval(list.some(b => b.state === 'running') ? 1000 : 10_000), [data])
-  return { again, latest: target => list.find(b => selects(b.request, target)) }
+  return { ...polled, latest: target => list.find(b => selects(b.request, target)) }
 }
 
 const nameOf = ({ dryRun, recompute }: Mode): string => dryRun ? 'Preview' : recompute ? 'Recomputation' : 'Backfill'
@@ -83,18 +85,19 @@ function countsText({ request, samplesWritten, samplesKept, samplesReplaced = 0,
 /** Shows the progress or the outcome of the latest backfill of a target. If it is collapsed, the warnings are behind a disclosure. */
 export function BackfillStatus({ target, backfills, collapsed = false }: { target: BackfillTarget, backfills: Backfills, collapsed?: boolean }): JSX.Element {
   const { server } = useSession()
-  const [error, fail] = useState('')
+  const action = useAction(backfills)
   const b = backfills.latest(target)
   if (!b) return <></>
-  const cancel = (): void => void server.change('DELETE', `backfills/${b.id}`).then(() => fail(''), (e: unknown) => fail(errorMessage(e))).finally(backfills.again)
+  const cancel = (): Promise<unknown> => server.change('DELETE', `backfills/${b.id}`)
   return <div class="backfill" role="status">
     <p>
       <State is={states[b.state]} word={stateText(b)} />{' '}
       {b.state === 'running' && <><progress max={b.totalEvaluations} value={b.evaluations} aria-label="Backfill progress" /> {Math.floor(100 * b.evaluations / (b.totalEvaluations || 1))}% </>}
       <i>(from {time(Date.parse(b.request.start) / 1000)}: {countsText(b)})</i>{' '}
-      {b.state === 'running' && <button type="button" class="quiet" onClick={cancel}>Cancel {nameOf(b.request).toLowerCase()}</button>}
+      {b.state === 'running' && <ActionButton action={action} work={cancel} class="quiet">Cancel {nameOf(b.request).toLowerCase()}</ActionButton>}
     </p>
-    {[b.error, error].map(text => text && <p key={text} class="error">{text}</p>)}
+    {b.error && <p class="error">{b.error}</p>}
+    <ActionStatus of={action} />
     {b.largeChanges !== undefined && <p>
       {plural(b.largeChanges, 'result')} would change by more than 10%. The largest change is {b.largestChange}.
     </p>}
@@ -115,48 +118,43 @@ interface ActionProps {
 /** Starts a backfill or a recomputation, and shows the status. A recomputation starts with a preview, which the user must confirm. */
 export function HistoryActions({ target, range, backfills, children }: ActionProps): JSX.Element {
   const { server } = useSession()
-  const [error, fail] = useState('')
+  const action = useAction(backfills)
   const [closedPreview, setClosedPreview] = useState('')
-  const recomputeButton = useRef<HTMLButtonElement>(null)
+  const form = useRef<HTMLFormElement>(null)
+  const recomputeId = useId() // The buttons of the confirmation disappear, so this one shows that their work is running.
   const latest = backfills.latest(target)
   const running = latest?.state === 'running'
-  const showError = (e: unknown): void => fail(errorMessage(e))
-  const start = (mode: Mode): void => {
+  const start = async (mode: Mode): Promise<void> => {
     if (running) return // A disabled button would lose the keyboard focus.
-    fail(range ? '' : 'Enter a duration such as 7d or 12h.')
-    if (!range) return
+    if (!range) throw new ActionError('Enter a duration such as 7d or 12h.')
     setClosedPreview(latest?.id ?? '')
-    startBackfill(server, target, range, mode).then(backfills.again, showError)
-  }
-  const submit = (e: SubmitEvent): void => {
-    e.preventDefault()
-    start({})
+    await startBackfill(server, target, range, mode)
   }
   const closeConfirmation = (): void => {
     setClosedPreview(latest?.id ?? '')
-    recomputeButton.current?.focus()
+    form.current?.querySelector<HTMLElement>('.recompute')?.focus()
   }
   // The server rejects the request if the rules differ from those of the preview.
-  const recompute = ({ request, definition = '' }: Backfill): void => {
+  const recompute = async ({ request, definition = '' }: Backfill): Promise<void> => {
     closeConfirmation()
-    post(server, { ...request, dryRun: false, definition }).then(backfills.again, showError)
+    await post(server, { ...request, dryRun: false, definition })
   }
   return <>
-    <form aria-label="Recorded history" onSubmit={submit}>
+    <form ref={form} aria-label="Recorded history" onSubmit={submitTo(action, () => start({}))}>
       <p class="history-actions">
         {children}
-        <button aria-disabled={running}>Backfill</button>
-        <button type="button" class="recompute" ref={recomputeButton} aria-disabled={running} onClick={() => start({ recompute: true, dryRun: true })}>Recompute history</button>
+        <ActionButton action={action} aria-disabled={running}>Backfill</ActionButton>
+        <ActionButton action={action} id={recomputeId} work={() => start({ recompute: true, dryRun: true })} class="recompute" aria-disabled={running}>Recompute history</ActionButton>
       </p>
       <p class="note">A backfill adds missing results. Recomputing shows a preview, and replaces stored results after you confirm it.</p>
-      {error !== '' && <p class="error" role="alert">{error}</p>}
+      <ActionStatus of={action} />
     </form>
     <BackfillStatus target={target} backfills={backfills} />
     {latest && latest.definition && latest.id !== closedPreview && isFinishedPreview(latest) && <div class="confirm-recompute">
       <p>Replacing results cannot be undone. Results that cannot be recomputed are kept.{latest.request.ignoreDeletions && ' The new results omit deleted samples.'}</p>
       <p class="history-actions">
-        <button type="button" class="primary" onClick={() => recompute(latest)}>Replace results</button>
-        {latest.warnings?.some(w => w.includes('ignore deletions')) && <button type="button" onClick={() => start({ recompute: true, dryRun: true, ignoreDeletions: true })}>Preview ignoring deletions</button>}
+        <button type="button" class="primary" onClick={() => action.run(() => recompute(latest), recomputeId)}>Replace results</button>
+        {latest.warnings?.some(w => w.includes('ignore deletions')) && <button type="button" onClick={() => action.run(() => start({ recompute: true, dryRun: true, ignoreDeletions: true }), recomputeId)}>Preview ignoring deletions</button>}
         <button type="button" onClick={closeConfirmation}>Cancel</button>
       </p>
     </div>}

@@ -1,7 +1,7 @@
 import { duration, seconds } from '../format'
 import { parseQuantity, typedSeconds, type Quantity } from '../quantity'
 import type { Labels } from '../result'
-import type { StoredRule } from './stored'
+import type { StoredRule, Webhook } from './stored'
 import { comparisonOf, hasCondition, thresholdUnit, withThreshold } from './threshold'
 
 export type Pairs = [string, string][]
@@ -33,6 +33,14 @@ function withThresholdField(draft: Draft): Draft {
 export function draftOf(rule: StoredRule, base: StoredRule | null = rule): Draft {
   const draft = { rule, sign: '', threshold: '', base, labels: Object.entries(rule.labels ?? {}), annotations: Object.entries(rule.annotations ?? {}) }
   return rule.alert === undefined ? draft : withThresholdField(draft)
+}
+
+/** Replaces the stored webhook of a draft, or removes it. */
+export function withStoredWebhook(draft: Draft, webhook: Webhook | undefined): Draft {
+  const rule = { ...draft.rule }
+  if (webhook) rule.webhook = webhook
+  else delete rule.webhook
+  return { ...draft, rule }
 }
 
 /** Returns the sign of the comparison with the threshold field, or "". A query that has its own threshold never gets a second one. */

@@ -10,8 +10,10 @@ import { graphOf, Marks } from '../parts'
 import { useSession } from '../session'
 import { BackfillStatus, useBackfills } from './backfill'
 import { timeLeftText } from './budget'
+import { DraftList } from './formdraft'
 import { OwnerBadge } from './owner'
 import { initialRangeOf, mayChange, RemainingBudget, seriesHistory, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
+import { keyOfOrigin, originOf, sloDrafts, type Origin } from './slodraft'
 import { SLOEditor } from './sloform'
 import { SLOPage } from './slopage'
 import { linkTo, sloKey, type Show, type View } from './state'
@@ -23,7 +25,7 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
   const session = useSession()
   const polled = usePolled<{ objectives: Objective[] }>('slo')
   const backfills = useBackfills()
-  const [editing, edit] = useState<Objective | null>(null)
+  const [editing, edit] = useState<Origin | null>(null)
   const [backfillError, fail] = useState('')
   const list = polled.data?.objectives ?? []
   const refresh = (error = ''): void => {
@@ -42,15 +44,17 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
     edit(null)
     if (view.creating) show({ creating: false })
     refresh(error)
-    if (edited && previewed) show({ open: sloKey(edited) }) // where the user confirms the recomputation
+    if (edited && previewed) show({ open: keyOfOrigin(edited) }) // where the user confirms the recomputation
   }
-  const openEditor = (o: Objective): void => {
-    edit(o)
-    if (view.creating) show({ creating: false })
+  const openEditor = (origin: Origin | null): void => {
+    edit(origin)
+    if (view.creating !== (origin === null)) show({ creating: origin === null, open: '' })
   }
   return <>
     <PollStatus on={polled} />
-    {(view.creating && session.mayStore || edited) && <SLOEditor key={edited ? sloKey(edited) : ''} of={edited} done={closeEditor} />}
+    {view.creating && session.mayStore || edited
+      ? <SLOEditor key={edited ? keyOfOrigin(edited) : ''} of={edited} done={closeEditor} />
+      : <DraftList drafts={sloDrafts(session).map(d => ({ ...d, open: () => openEditor(d.origin) }))} />}
     {failure}
     {view.open !== '' && <p class="warning">The SLO in this link has been deleted, or is outside your scope.</p>}
     {polled.data && list.length === 0 && <p>No SLOs yet. A service level objective (SLO) sets the percentage of requests that must succeed.{!session.mayStore && ` Creating one requires ${session.storingRequires}.`} <a href={base + manualLink('slos')}>Learn more</a></p>}
@@ -79,7 +83,7 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
         <td data-label="Success rate" {...exactProps(o.ratio)}>{successRate(o)}</td>
         {windows.map(w => <td key={w} data-label={`Burn rate (${w})`} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o), 86400)} /></td>)}
         {session.mayStore && <td class="slo-actions">
-          {o.stored && mayChange(session, o) && <button class="quiet" aria-label={`Edit ${o.name}`} onClick={() => openEditor(o)}>Edit</button>}
+          {o.stored && mayChange(session, o) && <button class="quiet" aria-label={`Edit ${o.name}`} onClick={() => openEditor(originOf(o))}>Edit</button>}
         </td>}
       </tr>)}</tbody>
     </table></div>}

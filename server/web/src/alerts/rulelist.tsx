@@ -33,7 +33,7 @@ function linesOf(groups: Group[], matches: (p: Placed) => boolean): Line[] {
 export function RuleList({ view, show, lacksAlertmanager }: { view: View, show: Show, lacksAlertmanager: boolean }): JSX.Element {
   const polled = usePolled<Groups>('rules', { exclude_alerts: 'true' })
   const groups = polled.data?.groups ?? []
-  const stored = useStoredRules(polled.again)
+  const stored = useStoredRules(polled.again, view.creating)
   const counts = useMemo(() => {
     const all = groups.flatMap(g => g.rules.map(stateOf))
     return states.map(name => ({ name, count: all.filter(s => s === name).length })).filter(c => c.count > 0 || c.name === view.state)

@@ -21,6 +21,12 @@ test('a deleted rule is added again only if its deletion is expected', () => {
   expect(withEdit([other], target, null, edited)).toEqual([other, edited])
 })
 
+test('a rename that was already saved is not added again', () => {
+  const renamed = { ...edited, alert: 'C' }
+  expect(withEdit([renamed], target, rule, renamed)).toEqual({ theirs: renamed })
+  expect(withEdit([renamed], target, renamed, renamed)).toEqual([{ ...renamed, paused: false }])
+})
+
 test('removing a webhook is explicit', () => {
   const notifying = { ...rule, webhook: { id: 'rule-1', target: 'https://hook.example:443' } }
   expect(withEdit([notifying], target, notifying, edited)).toEqual([{ ...edited, paused: false, webhook: {} }])

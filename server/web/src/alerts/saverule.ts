@@ -1,5 +1,6 @@
-import { ServerError, type Server } from '../server'
-import { nameOf, occurrenceOf, ownerParams, saveGroup, type Listed, type StoredRule } from './stored'
+import { ActionError } from '../action'
+import type { Server } from '../server'
+import { isOutdated, nameOf, occurrenceOf, ownerParams, saveGroup, type Listed, type Owner, type Stored, type StoredRule } from './stored'
 
 /** A rule of a stored group, as it was listed when the editor opened. */
 export interface Target { stored: Listed, rule: StoredRule }
@@ -15,7 +16,9 @@ const sameRule = (a: StoredRule, b: StoredRule): boolean => JSON.stringify({ ...
  * conflict if the group has another version of the target.
  */
 export function withEdit(rules: StoredRule[], target: Target, expected: StoredRule | null, edited: StoredRule): StoredRule[] | Conflict {
-  const theirs = rules.filter(r => nameOf(r) === nameOf(target.rule))[occurrenceOf(target.stored, target.rule)] ?? null
+  // A rename can have been saved even though its response was lost. Adding the draft would then duplicate the rule.
+  const renamed = nameOf(edited) === nameOf(target.rule) ? undefined : rules.find(r => nameOf(r) === nameOf(edited))
+  const theirs = rules.filter(r => nameOf(r) === nameOf(target.rule))[occurrenceOf(target.stored, target.rule)] ?? renamed ?? null
   if (expected === null) return theirs ? { theirs } : [...rules, edited]
   const replaced = theirs && sameRule(theirs, expected) ? theirs : rules.find(r => sameRule(r, expected))
   if (!replaced) return { theirs }
@@ -23,31 +26,49 @@ export function withEdit(rules: StoredRule[], target: Target, expected: StoredRu
   return rules.map(r => r === replaced ? { ...edited, paused: r.paused === true, ...webhook && { webhook } } : r)
 }
 
-/** Saves an edited rule in the current version of its group, which keeps other people's changes to its other rules. */
-export async function saveEdit(server: Server, target: Target, expected: StoredRule | null, edited: StoredRule): Promise<Conflict | null> {
-  const { stored } = target
-  const { groups } = await server.ask('rule_groups', ownerParams(stored)) as { groups: Listed[] }
-  const current = groups.find(g => g.id === stored.id && g.team === stored.team && (g.tenant ?? '') === (stored.tenant ?? ''))
-  const rules = withEdit(current?.group.rules ?? [], target, expected, edited)
-  if (!Array.isArray(rules)) return rules
-  await saveGroup(server, current ?? { ...stored, version: '0' }, rules)
-  return null
+const newNamespace = 'alerts'
+
+const listGroups = async (server: Server, owner: Owner): Promise<Listed[]> => (await server.ask('rule_groups', ownerParams(owner)) as { groups: Listed[] }).groups
+
+/** Saves a group, and returns one of its rules as the server lists it. Further edits are compared with that. */
+async function saveRule(server: Server, stored: Stored, rules: StoredRule[], index: number): Promise<Target> {
+  const version = await saveGroup(server, stored, rules)
+  const groups = await listGroups(server, stored).catch(() => []) // the rule is saved even if this fails
+  const isSaved = (g: Listed): boolean => g.namespace === stored.namespace && g.group.name === stored.group.name && g.version === version
+  const listed = groups.find(isSaved)
+  if (listed?.group.rules[index]) return { stored: listed, rule: listed.group.rules[index] }
+
+  // The next save reports a conflict with this placeholder, and shows the actual rule.
+  const rule = { alert: nameOf(rules[index] ?? { expr: '' }), expr: '' }
+  const id = [stored.namespace, stored.group.name].map(encodeURIComponent).join('/')
+  return { stored: { id, ...stored, version, group: { ...stored.group, rules: [rule] } }, rule }
 }
 
-/** The alerts that an editor has created, by name. */
-export type Created = Map<string, { version: string, hasWebhook: boolean }>
+/** Saves an edited rule in the current version of its group, which keeps other people's changes to its other rules. */
+export async function saveEdit(server: Server, target: Target, expected: StoredRule | null, edited: StoredRule): Promise<Target | Conflict> {
+  const { stored } = target
+  const groups = await listGroups(server, stored)
+  const current = groups.find(g => g.id === stored.id && g.team === stored.team && (g.tenant ?? '') === (stored.tenant ?? ''))
+  const before = current?.group.rules ?? []
+  const rules = withEdit(before, target, expected, edited)
+  if (!Array.isArray(rules)) return rules
+  return saveRule(server, current ?? { ...stored, version: '0' }, rules, rules.findIndex(r => !before.includes(r)))
+}
 
-/** Saves a new alerting rule as a group of its own, in the namespace "alerts". It replaces one that the same editor has created. */
-export async function saveNew(server: Server, team: string, rule: StoredRule, created: Created): Promise<null> {
+/** Saves a new alerting rule as a group of its own, in the namespace "alerts". */
+export async function saveNew(server: Server, team: string, rule: StoredRule): Promise<Target> {
   const name = nameOf(rule)
-  const previous = created.get(name)
-  const rules = [previous?.hasWebhook ? { webhook: {}, ...rule } : rule]
+  const exists = new ActionError(`An alert named ${name} already exists. Enter another name.`)
+  const groups = (await listGroups(server, { team })).filter(g => g.namespace === newNamespace).map(g => g.group)
+  if (groups.some(g => g.rules.some(r => nameOf(r) === name))) throw exists
+
+  // A group keeps its name when its rule is renamed.
+  let groupName = name
+  for (let n = 2; groups.some(g => g.name === groupName); n++) groupName = `${name} ${n}`
+
   try {
-    const version = await saveGroup(server, { namespace: 'alerts', team, version: previous?.version ?? '0', group: { name, rules } })
-    created.set(name, { version, hasWebhook: rule.webhook !== undefined })
-    return null
+    return await saveRule(server, { namespace: newNamespace, team, version: '0', group: { name: groupName, rules: [] } }, [rule], 0)
   } catch (e) {
-    if (e instanceof ServerError && e.message.includes('changed by someone else')) throw new ServerError(e.status, e.kind, `An alert named ${name} already exists. Enter another name.`)
-    throw e
+    throw isOutdated(e) ? exists : e
   }
 }

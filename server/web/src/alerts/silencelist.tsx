@@ -1,47 +1,29 @@
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
-import { useVariant } from '../embedded'
+import { ActionButton, ActionError, ActionStatus, submitTo, useAction } from '../action'
 import { serverNow } from '../clock'
+import { useVariant } from '../embedded'
 import { time } from '../format'
 import { PollStatus, type Polled } from '../polled'
-import { errorMessage } from '../server'
 import { useSession } from '../session'
-import { matcherFields, matcherHelp, matcherText, parseMatchers, parsePeriod, type Silences } from './silences'
+import { ExpireSilence } from './expiresilence'
+import { draftPrefix, useFormDraft } from './formdraft'
+import { useNewSilence, type Attempt } from './newsilence'
+import { matcherFields, matcherHelp, matcherText, parseMatchers, parsePeriod, silencesOf, type Silences } from './silences'
 
 /** Lists active and planned silences, and lets an editor create or expire one. */
 export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.Element {
   const { full, embedded } = useVariant()
   const session = useSession()
-  const [error, fail] = useState('')
+  const action = useAction(silences)
   const managers = silences.data?.alertmanagers ?? []
-  const all = [...new Map(managers.flatMap(m => [...m.silences, ...m.pending ?? []]).map(s => [s.id, s])).values()]
-  const run = (change: Promise<unknown>): void => {
-    fail('')
-    change.catch((e: unknown) => fail(errorMessage(e))).finally(silences.again)
-  }
-  const submit = (e: SubmitEvent): void => {
-    e.preventDefault()
-    const form = e.currentTarget as HTMLFormElement
-    const text = (name: string): string => (new FormData(form).get(name) as string).trim()
-    const period = parsePeriod(text('from'), text('to'), Math.floor(serverNow()))
-    const matchers = parseMatchers(text('labels'))
-    if (typeof period === 'string') fail(period)
-    else if (!matchers) fail(matcherHelp)
-    else run(session.server.change('POST', 'silences', { ...matcherFields(matchers), ...period, createdBy: 'anonymous', comment: text('comment') }).then(() => form.reset()))
-  }
+  const all = [...new Map(managers.flatMap(silencesOf).map(s => [s.id, s])).values()]
   return <>
     <PollStatus on={silences} />
     {managers.map(m => m.error !== undefined && <p key={m.url} class="note warning">Failed to load silences from {m.url}: {m.error}</p>)}
     {embedded && <p>Silences require an Alertmanager, which this embedded server cannot use.</p>}
     {full && silences.data && managers.length === 0 && <p>No Alertmanager is configured. Add one to the <code>alertmanagers</code> setting.</p>}
-    {managers.length > 0 && session.may('editor') && <form class="subscribe" aria-label="New silence" onSubmit={submit}>
-      <label class="long">Matchers <input name="labels" required autocomplete="off" autocapitalize="off" placeholder={'job=node instance=~"db-.*"'} /></label>
-      <label>From <input name="from" defaultValue="now" required /></label>
-      <label>To <input name="to" defaultValue="now+2h" required /></label>
-      <label class="long">Comment <input name="comment" required autocomplete="off" placeholder="For example, database maintenance" /></label>
-      <p class="long"><button class="primary">Create silence</button> <span class="note">For planned maintenance, enter future times as YYYY-MM-DD HH:MM.</span></p>
-    </form>}
-    {error !== '' && <p class="error" role="alert">{error}</p>}
+    {managers.length > 0 && session.may('editor') && <NewSilence silences={silences} />}
+    <ActionStatus of={action} />
     {managers.some(m => m.error === undefined) && all.length === 0 && <p class="note">No active or planned silences.</p>}
     {all.map(s => {
       const start = Date.parse(s.startsAt ?? '') / 1000
@@ -49,8 +31,39 @@ export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.E
         <span class="badge">{managers.some(m => m.pending?.includes(s)) ? 'planned' : 'active'}</span><code>{s.matchers.map(matcherText).join(', ')}</code>{' '}
         from {time(start)} to {time(Date.parse(s.endsAt) / 1000)} by {s.createdBy}: {s.comment}{' '}
         {s.warning && <span class="warning">Warning: {s.warning}. </span>}
-        {session.may('editor') && s.readOnly !== true && <button onClick={() => run(session.server.change('DELETE', `silences/${encodeURIComponent(s.id)}`))}>Expire silence</button>}
+        <ExpireSilence silence={s} action={action} next="[name=labels]" />
       </p>
     })}
   </>
+}
+
+const emptyForm = { labels: '', from: 'now', to: 'now+2h', comment: '', attempt: null as Attempt | null }
+
+function NewSilence({ silences }: { silences: Polled<Silences> }): JSX.Element {
+  const action = useAction(silences)
+  const form = useFormDraft(draftPrefix(useSession(), 'planned silence'), emptyForm)
+  const create = useNewSilence(form, action, silences)
+
+  const submit = (): Promise<void> => {
+    const { labels, from, to, comment } = form.latest()
+    const period = parsePeriod(from.trim(), to.trim(), Math.floor(serverNow()))
+    const matchers = parseMatchers(labels)
+    if (typeof period === 'string') throw new ActionError(period)
+    if (!matchers) throw new ActionError(matcherHelp)
+    return create({ ...matcherFields(matchers), ...period, createdBy: 'anonymous', comment: comment.trim() })
+  }
+
+  // A silence cannot be edited, so a change during the request could not be applied.
+  const field = (name: Exclude<keyof typeof emptyForm, 'attempt'>) => ({
+    name, value: form.value[name], required: true, autocomplete: 'off', readOnly: action.running !== null,
+    onInput: (e: Event) => form.change(old => ({ ...old, [name]: (e.target as HTMLInputElement).value, attempt: null })),
+  })
+  return <form class="subscribe" aria-label="New silence" onSubmit={submitTo(action, submit)}>
+    <label class="long">Matchers <input {...field('labels')} autocapitalize="off" placeholder={'job=node instance=~"db-.*"'} /></label>
+    <label>From <input {...field('from')} /></label>
+    <label>To <input {...field('to')} /></label>
+    <label class="long">Comment <input {...field('comment')} placeholder="For example, database maintenance" /></label>
+    <p class="long"><ActionButton action={action} class="primary">Create silence</ActionButton> <span class="note">For planned maintenance, enter future times as YYYY-MM-DD HH:MM.</span></p>
+    <ActionStatus of={action} />
+  </form>
 }

@@ -12,6 +12,9 @@ export interface Silences {
   externalLabels: Labels
 }
 
+/** Returns the active and planned silences of one Alertmanager. */
+export const silencesOf = ({ silences, pending = [] }: Silences['alertmanagers'][number]): Silence[] => [...silences, ...pending]
+
 /** The silences that match an alert. partial means that some Alertmanager still sends notifications for it. */
 export interface Silenced { by: Silence[], partial: boolean }
 
@@ -39,7 +42,7 @@ export const matcherText = (m: Matcher): string => `${m.name}${operatorOf(m)}${J
 
 /** Decodes the value of a matcher. A quoted value has the escapes of JSON, so a backslash must be doubled as in PromQL. */
 function valueOf(text: string): string | null {
-  if (!text.startsWith('"')) return /^[~='`]|"/.test(text) ? null : text
+  if (!text.startsWith('"')) return /^[~'`]|["=]/.test(text) ? null : text // a=b;c=d is more likely two matchers than one
   try {
     return JSON.parse(text) as string
   } catch {

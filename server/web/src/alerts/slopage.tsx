@@ -8,6 +8,7 @@ import { PollStatus, usePolled } from '../polled'
 import { InRuleView } from '../ruleview'
 import { useSession } from '../session'
 import type { Span } from '../span'
+import { readDraft } from '../unsaved'
 import { HistoryActions, type Backfills } from './backfill'
 import { timeLeftText, type History } from './budget'
 import { isComplete } from './coveragetext'
@@ -15,6 +16,7 @@ import { OwnerBadge } from './owner'
 import { LabelList } from './pairs'
 import { QueryGraph } from './querygraph'
 import { BurnRate, eventCoverage, initialRangeOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, viewOfSLO, windowOf, type Objective } from './slo'
+import { originOf, sloDraftKey } from './slodraft'
 import { SLOEditor } from './sloform'
 import { Incidents } from './sloincidents'
 import type { Show, View } from './state'
@@ -33,7 +35,7 @@ const graphedWindows = ['1h', '6h']
 /** Shows the error budget of one SLO over time, its burn rates and its incidents. */
 export function SLOPage({ of, history, view, show, backfills, refresh }: Props): JSX.Element {
   const session = useSession()
-  const [editing, edit] = useState(false)
+  const [editing, edit] = useState(() => of.stored !== undefined && readDraft(sloDraftKey(session, originOf(of))) !== null)
   useEffect(() => {
     document.title = `${of.name} – Strandline`
     return () => { document.title = 'SLOs – Strandline' }
@@ -63,7 +65,7 @@ export function SLOPage({ of, history, view, show, backfills, refresh }: Props):
       <LabelList of={of.labels} />
       {of.stored && mayChange(session, of) && <button class={editing ? '' : 'primary'} aria-expanded={editing} onClick={() => edit(!editing)}>Edit SLO</button>}
     </div>
-    {editing && <SLOEditor of={of} done={closeEditor} />}
+    {editing && <SLOEditor of={originOf(of)} done={closeEditor} />}
     <dl class="slo-figures">
       <div><dt>Error budget remaining</dt><dd><RemainingBudget of={of} /></dd></div>
       <div><dt>Success rate</dt><dd {...exactProps(of.ratio)}>{successRate(of)}</dd></div>

@@ -1,5 +1,5 @@
 import type { Labels } from '../result'
-import type { Server } from '../server'
+import { ServerError, type Server } from '../server'
 import type { Session } from '../session'
 
 /** The server lists a webhook with id and target, and keeps it if they are sent back. A url replaces it, and an empty object removes it. */
@@ -30,8 +30,9 @@ export interface Version extends Owner { id: string, version: string, saved: num
 
 export const nameOf = (rule: StoredRule): string => rule.alert ?? rule.record ?? ''
 
-/** Returns the position of a rule among those of its group that have the same name. */
-export const occurrenceOf = ({ group }: Stored, rule: StoredRule): number => group.rules.filter(r => nameOf(r) === nameOf(rule)).indexOf(rule)
+/** Returns the position of a rule among those of its group that have the same name. It compares by value, because a draft has copies of both. */
+export const occurrenceOf = ({ group }: Stored, rule: StoredRule): number =>
+  group.rules.filter(r => nameOf(r) === nameOf(rule)).findIndex(r => JSON.stringify(r) === JSON.stringify(rule))
 
 /** Returns the ID under which the draft of a stored rule is kept. It is the same for later versions of the group. */
 export const draftIdOf = (stored: Listed, rule: StoredRule): string => JSON.stringify([stored.team, stored.tenant ?? '', stored.id, nameOf(rule), occurrenceOf(stored, rule)])
@@ -46,6 +47,9 @@ export async function saveGroup(server: Server, stored: Stored, rules = stored.g
     : server.change('POST', pathOf(stored), { ...stored.group, rules: rules.map(r => ({ ...r, paused: r.paused === true })) })) // otherwise, a rule stays paused
   return (result as { version?: string }).version ?? '0'
 }
+
+/** Reports whether saveGroup has failed because the group has another version. A read-only group gives the same status. */
+export const isOutdated = (e: unknown): boolean => e instanceof ServerError && e.message.includes('changed by someone else')
 
 export const readVersion = async (server: Server, owner: Owner, { id, version }: Version): Promise<Stored> =>
   (await server.ask('rule_group_versions', { id, ...ownerParams(owner), version }) as { stored: Stored }).stored

@@ -1,15 +1,17 @@
 import type { JSX } from 'preact'
-import { useRef, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
+import { ActionButton, ActionError, ActionStatus, useAction, type Undoable, type Work } from '../action'
 import { restoreFocus } from '../focus'
 import { plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
-import { errorMessage } from '../server'
 import { useSession } from '../session'
+import { readDraft } from '../unsaved'
+import { DraftList } from './formdraft'
 import { OwnerBadge } from './owner'
-import type { RuleEditor } from './ruleeditor'
+import { RuleEditor } from './ruleeditor'
+import { ruleDrafts, ruleKey, type Source } from './ruleform'
 import type { Rule } from './rules'
-import { readDraft } from './savedraft'
-import { draftIdOf, nameOf, ownerText, readVersion, saveGroup, type Listed, type Owner, type Stored, type StoredRule, type Version } from './stored'
+import { isOutdated, nameOf, ownerText, readVersion, saveGroup, type Listed, type Owner, type Stored, type StoredRule, type Version } from './stored'
 
 type Origin = Owner & { id: string }
 
@@ -22,34 +24,37 @@ interface StoredRules {
   actions: (origin: Origin, index: number, shown: Rule) => JSX.Element | null // index counts only the rules that are evaluated
 }
 
-/** The stored groups, and the changes that the rule list offers for them. */
-export function useStoredRules(changed: () => void): StoredRules {
+/** The stored groups, and the changes that the rule list offers for them. isCreating means that the page has an editor for a new alert. */
+export function useStoredRules(changed: () => void, isCreating: boolean): StoredRules {
   const session = useSession()
   const { server, mayStore } = session
   const polled = usePolled<{ groups: Listed[] }>('rule_groups', {}, 30_000)
   const deleted = usePolled<{ versions: Version[] }>(mayStore ? 'rule_group_versions' : '', {}, 30_000)
-  const [state, set] = useState<{ busy?: boolean, outdated?: unknown, error?: string, undo?: { name: string, stored: Stored } }>({})
-  const [editing, edit] = useState<{ Editor: typeof RuleEditor, stored: Listed, rule: StoredRule } | null>(null)
+  const [editing, edit] = useState<Source | null>(null)
   const groups = polled.data?.groups ?? []
-  const listed = useRef(polled.data) // a poll can replace the list while a change is in progress
-  listed.current = polled.data
-  const refresh = (): void => {
-    const outdated = listed.current // a change based on this list would conflict
-    set(s => ({ ...s, busy: false, outdated }))
-    for (const reload of [polled.again, deleted.again, changed]) reload()
+  const action = useAction({
+    ...polled,
+    again: () => {
+      for (const reload of [polled.again, deleted.again, changed]) reload()
+    },
+  })
+
+  const save = async (s: Stored, rules?: StoredRule[]): Promise<string> => {
+    try {
+      return await saveGroup(server, s, rules)
+    } catch (e) {
+      throw isOutdated(e) ? new ActionError(`Someone else has changed or deleted the group ${s.group.name}, so your change was not made. Check the reloaded list, and try again.`) : e
+    }
   }
-  const run = (change: Promise<unknown>): void => {
-    set({ busy: true })
-    change.catch((e: unknown) => set({ error: errorMessage(e) })).finally(refresh)
+  const remove = async (s: Listed, name: string, remaining: StoredRule[]): Promise<Undoable> => {
+    const version = await save(s, remaining)
+    return { text: `Deleted ${name}.`, undo: () => save({ ...s, version }) }
   }
-  const button = (text: string, change: () => Promise<unknown>, style = ''): JSX.Element => <><button class={style} disabled={state.busy === true || state.outdated === polled.data} onClick={() => run(change())}>{text}</button>{' '}</>
-  const remove = async (s: Listed, name: string, remaining: StoredRule[]): Promise<void> => {
-    const version = await saveGroup(server, s, remaining)
-    set({ undo: { name, stored: { ...s, version } } })
-  }
+
+  const button = (text: string, work: Work, style = ''): JSX.Element => <><ActionButton action={action} work={work} class={style}>{text}</ActionButton>{' '}</>
   const buttons = (s: Listed, rule: StoredRule): JSX.Element | false => mayStore && !s.readOnly && <>
-    {button(readDraft(session, draftIdOf(s, rule)) ? 'Edit (unsaved draft)' : 'Edit', () => import('./ruleeditor').then(m => edit({ Editor: m.RuleEditor, stored: s, rule })))}
-    {button(rule.paused ? 'Resume' : 'Pause', () => saveGroup(server, s, s.group.rules.map(r => r === rule ? { ...r, paused: !r.paused } : r)))}
+    <button disabled={action.running !== null} onClick={() => edit({ stored: s, rule })}>Edit{readDraft(ruleKey(session, { stored: s, rule })) !== null && ' (unsaved draft)'}</button>{' '}
+    {button(rule.paused ? 'Resume' : 'Pause', () => save(s, s.group.rules.map(r => r === rule ? { ...r, paused: !r.paused } : r)))}
     {button('Delete rule', () => remove(s, nameOf(rule), s.group.rules.filter(r => r !== rule)), 'danger')}
   </>
   const deleteGroup = (s: Listed): JSX.Element | false => mayStore && !s.readOnly && button(`Delete group and ${plural(s.group.rules.length, 'rule')}`, () => remove(s, s.group.name, []), 'danger')
@@ -69,23 +74,22 @@ export function useStoredRules(changed: () => void): StoredRules {
   const closeEditor = (): void => {
     restoreFocus('.row[aria-expanded=true], .stopped button')
     edit(null)
-    refresh()
+    action.run(() => undefined) // reloads the lists, because a change based on the old ones would conflict
   }
-  const { undo, error } = state
   const versions = deleted.data?.versions ?? []
   return {
     status: <>
       <PollStatus on={polled} />
-      {editing && <editing.Editor key={JSON.stringify([keyOf(editing.stored), editing.rule])} target={editing} done={closeEditor} />}
-      {error && <p class="error" role="alert">{error}</p>}
-      {undo && <p class="undo" role="status">Deleted <b>{undo.name}</b>. {button('Undo', () => saveGroup(server, undo.stored))}</p>}
+      {editing !== null && <RuleEditor key={ruleKey(session, editing)} source={editing} done={closeEditor} />}
+      {editing === null && !isCreating && <DraftList drafts={ruleDrafts(session).map(d => ({ ...d, open: () => edit(d.source) }))} />}
+      <ActionStatus of={action} />
       {groups.map(s => s.error ? suspended(s) : paused(s))}
     </>,
     deleted: versions.length > 0 && <details class="deleted">
       <summary>Deleted groups ({versions.length})</summary>
       {versions.slice(0, 200).map(v => <p key={keyOf(v)}>
         <b>{v.id.split('/').map(decodeURIComponent).join(' / ')}</b> <OwnerBadge of={v} /> deleted {time(v.replaced)}{' '}
-        {button('Restore', () => readVersion(server, v, v).then(s => saveGroup(server, { ...s, version: '0' })))}
+        {button('Restore', () => readVersion(server, v, v).then(s => save({ ...s, version: '0' })))}
       </p>)}
     </details>,
     find,

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { ActionButton, ActionStatus, useAction, type Action } from '../action'
 import { exactProps } from '../copy'
 import { restoreFocus } from '../focus'
 import { exact, full, plural } from '../format'
@@ -7,10 +8,10 @@ import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled } from '../polled'
 import { number, type Labels } from '../result'
 import { Rows } from '../rows'
-import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { matcher } from '../matchers'
-import { comparisons, Subscribe } from './subscribe'
+import { readDraft } from '../unsaved'
+import { comparisons, Subscribe, subscriptionDraftKey } from './subscribe'
 import { Expression, Marks, Since, State } from '../parts'
 import type { Show, View } from './state'
 
@@ -53,7 +54,8 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
   const session = useSession()
   const polled = usePolled<{ subscriptions: Subscription[] }>('alerts/subscribe')
   const circuits = usePolled<{ circuits: Circuit[] | null }>('health/circuits').data?.circuits ?? []
-  const [creating, setCreating] = useState(false)
+  const [creating, setCreating] = useState(() => readDraft(subscriptionDraftKey(session)) !== null)
+  const action = useAction(polled)
   const list = polled.data?.subscriptions ?? []
   const lastError = (s: Subscription): string => s.lastError ?? s.deliveryError ?? circuits.find(c => c.consecutiveFailures > 0 && c.subscriptions.includes(s.id))?.lastError ?? ''
   const matches = labelFilter(view.search)
@@ -81,20 +83,22 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
           }} />
         : <p><button class="new-subscription" onClick={() => setCreating(true)}>New subscription</button></p>
       : <p class="note">Creating and deleting subscriptions requires {session.storingRequires}.</p>}
+    <ActionStatus of={action} />
     <Rows label="Subscriptions" rows={shown} keyOf={s => s.id} draw={draw} open={view.open}
-      details={s => <Details of={s} lastError={lastError(s)} onDeleted={session.mayStore ? () => {
-        show({ open: '' })
-        polled.again()
-      } : null} />} />
+      details={s => <Details of={s} lastError={lastError(s)} action={action} />} />
   </>
 }
 
 const maxListedAlerts = 500
 
-function Details({ of: s, lastError, onDeleted }: { of: Subscription, lastError: string, onDeleted: (() => void) | null }): JSX.Element {
+function Details({ of: s, lastError, action }: { of: Subscription, lastError: string, action: Action }): JSX.Element {
   const session = useSession()
-  const [error, fail] = useState('')
-  const remove = (): void => void session.server.change('DELETE', `alerts/subscribe/${s.id}`).then(onDeleted, (e: unknown) => fail(`Failed to delete the subscription: ${errorMessage(e)}`))
+  const remove = async (): Promise<void> => {
+    restoreFocus('.new-subscription')
+    await session.server.change('DELETE', `alerts/subscribe/${s.id}`)
+  }
+  const discarded = s.queuedMessages > 0 ? ` and discards ${plural(s.queuedMessages, 'queued notification')}` : ''
+  const question = `Delete the subscription ${s.name || expression(s)}? This stops its notifications${discarded}, and cannot be undone.`
   return <>
     {lastError !== '' && <p class="error">{lastError}</p>}
     <p><Expression query={expression(s)} /> {comparisons[s.comparison]?.words} {exact(s.threshold)}{s.for !== '0s' && ` for ${s.for}`}, evaluated every {s.interval}</p>
@@ -102,7 +106,6 @@ function Details({ of: s, lastError, onDeleted }: { of: Subscription, lastError:
     {s.alerts.slice(0, maxListedAlerts).map(a => <p key={JSON.stringify(a.labels)}><State is={a.state} /> <Marks labels={a.labels} names={Object.keys(a.labels)} /> <span {...exactProps(number(a.value))}>{full(number(a.value))}</span> <Since t={Date.parse(a.activeAt) / 1000} /></p>)}
     {s.alerts.length > maxListedAlerts && <p class="note">Showing the first {maxListedAlerts} of {plural(s.alerts.length, 'alert')}.</p>}
     <p>{s.signed ? 'Signed notifications' : 'Notifications'} are sent to {s.target}. {s.queuedMessages > 0 && `${plural(s.queuedMessages, 'notification is', 'notifications are')} queued. `}{s.droppedMessages > 0 && `${plural(s.droppedMessages, 'notification was', 'notifications were')} dropped because delivery did not succeed in time.`}</p>
-    {onDeleted && <p><button class="danger" onClick={remove}>Delete subscription</button> This stops its notifications{s.queuedMessages > 0 && ` and discards ${plural(s.queuedMessages, 'queued notification')}`}.</p>}
-    {error !== '' && <p class="error" role="alert">{error}</p>}
+    {session.mayStore && <p><ActionButton action={action} work={remove} confirm={question} class="danger">Delete subscription</ActionButton></p>}
   </>
 }

@@ -9,7 +9,7 @@ export const pathOf = (id: string, team: string, params: Record<string, string> 
 
 /** Returns the owner that the address of a dashboard must name, or null if the ID means the same to all users. */
 export const linkedOwner = ({ source, team = '' }: Pick<Entry, 'source' | 'team'>, session: Session): string | null =>
-  source === 'stored' && (team !== '' || session.user !== '') ? team : null
+  source === 'stored' && (team !== '' || session.who?.userID !== undefined) ? team : null
 
 export function addressOf(e: Entry, session: Session): string {
   const owner = linkedOwner(e, session)
