@@ -280,7 +280,7 @@ func (bs *blockSet) inQuarantine(b *liveBlock, err error) error {
 	} else if b.ref.Object != nil {
 		remedy = "its index is being restored from the object store, so retry later"
 	}
-	return fmt.Errorf("a block with samples between %s is corrupt and quarantined: %w; set partial=true to query without it; %s",
+	return fmt.Errorf("a block with samples between %s is corrupt and quarantined: %w; other time ranges can still be queried; %s",
 		model.Span(b.ref.MinT, b.ref.MaxT), err, remedy)
 }
 

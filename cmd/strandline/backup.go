@@ -49,7 +49,7 @@ block, so copy it elsewhere.`,
 		},
 	}
 	f.clusterFlags(cmd)
-	cmd.AddCommand(newBackupList(), newBackupVerify())
+	cmd.AddCommand(newBackupList(), newBackupVerify(), newBackupReleaseObjects())
 	return cmd
 }
 

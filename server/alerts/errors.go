@@ -13,5 +13,5 @@ var (
 	// ErrTooMany: there are as many subscriptions as may be. 422.
 	ErrTooMany = errors.New("limit of alert subscriptions reached; delete some or raise alert-max-subscriptions")
 	// ErrNotFound: there is no such subscription. 404.
-	ErrNotFound = errors.New("no such alert subscription; list subscriptions with GET /api/v1/alerts/subscribe")
+	ErrNotFound = errors.New("no such alert subscription; it may have been deleted")
 )

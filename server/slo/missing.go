@@ -202,7 +202,7 @@ func (o *Objective) missingInputRules(p parser.Parser) ([]rulefmt.Rule, error) {
 		{Alert: alertMissing, Expr: o.missingCondition(), For: prommodel.Duration(missingFor), Labels: alertLabels, Annotations: map[string]string{
 			"summary": "SLO {{ $labels.slo }} receives no samples, so it cannot detect errors",
 			"description": "Its series have ended. Check that the service is running and is scraped, and whether its metrics were renamed or have become native histograms. " +
-				"See missing_selectors in /api/v1/slo.",
+				"The page of the SLO in the web UI lists the selectors without samples.",
 		}},
 	}, nil
 }

@@ -195,7 +195,7 @@ func (o *Objective) alert(severity string, ls map[string]string) rulefmt.Rule {
 	all[labelSeverity] = severity
 	return rulefmt.Rule{Alert: alertName, Expr: expr, For: prommodel.Duration(alertFor), Labels: all, Annotations: map[string]string{
 		"summary": "SLO {{ $labels.slo }} is burning its error budget at {{ $value | printf \"%.1f\" }} times the sustainable rate",
-		"description": fmt.Sprintf("The SLO is %s%% good events over %s. At a burn rate of 1, the error budget lasts exactly that long. See /api/v1/slo for the burn rates of all windows.",
+		"description": fmt.Sprintf("The SLO is %s%% good events over %s. At a burn rate of 1, the error budget lasts exactly that long. The page of the SLO in the web UI shows the burn rates of all windows.",
 			number(o.Target), windowName(o.Window)),
 	}}
 }

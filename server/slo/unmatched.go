@@ -42,7 +42,7 @@ func (o *Objective) unmatchedAlert(ratio string) rulefmt.Rule {
 	return rulefmt.Rule{Alert: alertUnmatched, Expr: "group(" + ratio + ") unless on () " + o.selector(recordPresent), Labels: ls,
 		Annotations: map[string]string{
 			"summary":     "SLO {{ $labels.slo }} has events, but its selector of good events has matched no series for 3 days",
-			"description": "Either the selector is wrong or all events are failing. The SLO cannot page until the selector matches a series. See unmatched_selectors in /api/v1/slo.",
+			"description": "Either the selector is wrong or all events are failing. The SLO cannot page until the selector matches a series. The page of the SLO in the web UI names the selector.",
 		}}
 }
 

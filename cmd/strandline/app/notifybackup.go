@@ -22,7 +22,7 @@ func backupProblems(o *engine.ObjectStatus) (list []condition.Problem) {
 	}
 	if o.DeletionWarning != "" {
 		text := fmt.Sprintf("Object store: %s. If this server runs on a copy of a data directory, stop it, because the original may need them. "+
-			"To delete them sooner, send POST /api/v1/admin/object_store/release.", o.DeletionWarning)
+			"To delete them sooner, run `strandline backup release-objects`.", o.DeletionWarning)
 		list = append(list, condition.ObjectDeletionPending.Problem(text, time.Now()))
 	}
 	if o.Err != nil {

@@ -3,6 +3,7 @@ package e2e
 import (
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -114,5 +115,7 @@ func deleteWholeTier(t *testing.T, d *drill) {
 	require.ErrorContains(t, x.server.awaitExit(t), "killed")
 	x.server = serveAt(t, x.server.addr(), x.data, x.flags(tier, x.url())...)
 	d.fires(t)
-	admin("object_store/release")
+	out, err := exec.Command(program, "backup", "release-objects", "--yes", "--server", x.server.base).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Regexp(t, `^released [1-9]\d* objects`, string(out))
 }

@@ -95,7 +95,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "An unusually large part of the object-store tier or of the backups will be deleted."
-      description: "The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with POST /api/v1/admin/object_store/release."
+      description: "The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with `strandline backup release-objects`."
   - alert: StrandlineRemoteWriteBehind
     expr: >-
       max without (instance, node) (strandline_remote_write_lag_seconds) > 60
@@ -467,7 +467,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "Rule evaluations on {{ or $labels.node $labels.instance }} are failing, so some alerts may not fire."
-      description: "See the error of each rule and alert subscription in the web UI under Alerts > Rules, or at /api/v1/rules and /api/v1/alerts/subscribe."
+      description: "See the error of each rule and alert subscription in the web UI under Alerts > Rules and Alerts > Subscriptions."
   - alert: StrandlineScrapesSkipped
     expr: >-
       max_over_time(strandline_scrape_skipped_targets[1m]) > 0

@@ -13,7 +13,7 @@ var (
 			or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1)`,
 		Wait:    10 * time.Minute,
 		Summary: "Rule evaluations on {{ or $labels.node $labels.instance }} are failing, so some alerts may not fire.",
-		Remedy:  "See the error of each rule and alert subscription in the web UI under Alerts > Rules, or at /api/v1/rules and /api/v1/alerts/subscribe.",
+		Remedy:  "See the error of each rule and alert subscription in the web UI under Alerts > Rules and Alerts > Subscriptions.",
 	})
 
 	RuleEvaluationsMissed = Declare(Spec{

@@ -65,7 +65,7 @@ var (
 		Group:    StoredGroup,
 		Expr:     `max without (instance, node) (strandline_object_store_gc_unusual_deletion) == 1`,
 		Summary:  "An unusually large part of the object-store tier or of the backups will be deleted.",
-		Remedy:   "The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with POST /api/v1/admin/object_store/release.",
+		Remedy:   "The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with `strandline backup release-objects`.",
 	})
 
 	ObjectsReplaced = Declare(Spec{
