@@ -16,28 +16,47 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/manual"
 )
 
-var errNoPage = errors.New("no such page; `strandline manual` lists them")
+var errNoPage = errors.New("no page or section matches; `strandline manual` lists the pages")
 
 func newManual() *cobra.Command {
-	return &cobra.Command{
-		Use:   "manual [PAGE]",
-		Short: "List the pages of the manual, or print one",
+	var search bool
+	cmd := &cobra.Command{
+		Use:   "manual [PAGE | WORD...]",
+		Short: "List the pages of the manual, print one, or search their text",
 		Example: `  strandline manual incidents
-  strandline manual cluster
-  strandline manual errors | grep -A6 'part of the message'`,
-		Args:              cobra.MaximumNArgs(1),
+  strandline manual why is my query slow
+  strandline manual 'part of an error message'
+  strandline manual --search backup`,
 		ValidArgsFunction: cobra.FixedCompletions(manual.Names(), cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return listPages(cmd.OutOrStdout())
 			}
-			text, err := manual.Page(args[0])
-			if err != nil {
-				return fmt.Errorf("%s: %w", args[0], errNoPage)
+
+			words := strings.Join(args, " ")
+			if text, err := manual.Page(words); err == nil && !search {
+				return show(cmd.OutOrStdout(), text)
 			}
-			return show(cmd.OutOrStdout(), text)
+			return searchManual(cmd.OutOrStdout(), words)
 		},
 	}
+	cmd.Flags().BoolVar(&search, "search", false, "search the text even if the word is the name of a page")
+	return cmd
+}
+
+// searchManual writes the sections that match some words, each with the name of its page and an excerpt.
+func searchManual(w io.Writer, words string) error {
+	hits := manualindex.NewIndex().Search(words)
+	if len(hits) == 0 {
+		return fmt.Errorf("%s: %w", words, errNoPage)
+	}
+
+	var list bytes.Buffer
+	for _, h := range hits {
+		fmt.Fprintf(&list, "%s: %s\n    %s\n\n", h.Page, cmp.Or(h.Heading, h.Title), h.Excerpt)
+	}
+	fmt.Fprintf(&list, "To read a page, run `strandline manual PAGE`, such as `strandline manual %s`.\n", hits[0].Page)
+	return show(w, list.Bytes())
 }
 
 // listPages writes the name and the title of each page, grouped by task.
@@ -55,7 +74,7 @@ func listPages(w io.Writer) error {
 		}
 		list.WriteString("\n")
 	}
-	_, err := fmt.Fprintln(w, list.String()+"If something is failing now, start with `strandline manual incidents`.")
+	_, err := fmt.Fprintln(w, list.String()+"To search all pages, run `strandline manual WORD...`.\nIf something is failing now, start with `strandline manual incidents`.")
 	return err
 }
 

@@ -135,9 +135,24 @@ func TestManualPrintsPages(t *testing.T) {
 		}
 	}
 	cmd := newRoot()
-	cmd.SetArgs([]string{"manual", "../manual"})
+	cmd.SetArgs([]string{"manual", "../xyzzy"})
 	if err := cmd.Execute(); !errors.Is(err, errNoPage) {
 		t.Errorf("a page that is not there: %v", err)
+	}
+}
+
+//tier:long
+func TestManualSearch(t *testing.T) {
+	for args, want := range map[string]string{
+		"why is my query slow": "queries: Investigating slow queries\n    ",
+		"--search backup":      "backup: ",
+	} {
+		var out strings.Builder
+		cmd := newRoot()
+		cmd.SetOut(&out)
+		cmd.SetArgs(strings.Fields("manual " + args))
+		require.NoError(t, cmd.Execute())
+		require.True(t, strings.HasPrefix(out.String(), want), out.String())
 	}
 }
 

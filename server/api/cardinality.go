@@ -45,7 +45,7 @@ type cardinality struct {
 }
 
 // tsdb reports which metrics and labels have the most series and values. In addition to Prometheus' limit, it accepts
-// match[], start and end.
+// match[], start, end and pair_label.
 func (a *API) tsdb(ctx context.Context, f *form) (*answer, error) {
 	limit := 10
 	if s := f.Get("limit"); s != "" {
@@ -82,22 +82,25 @@ func (a *API) tsdb(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := summarizeCounts(counts, limit)
+	out := summarizeCounts(counts, limit, f.Get("pair_label"))
 	out.Head.MinTime, out.Head.MaxTime = millis(start), millis(end)
 	return reflected(out), nil
 }
 
-// summarizeCounts returns the first entries of each list.
-func summarizeCounts(counts *model.LabelCounts, limit int) *cardinality {
+// summarizeCounts returns the first entries of each list. Unless pairLabel is empty, only its pairs are listed.
+func summarizeCounts(counts *model.LabelCounts, limit int, pairLabel string) *cardinality {
 	out := &cardinality{}
 	out.Head.Series = uint64(counts.Series)
 	metrics, values, bytes, pairs := newTop(limit), newTop(limit), newTop(limit), newTop(limit)
 
 	for name, list := range counts.Labels {
 		prefix := name + "="
+		listsPairs := pairLabel == "" || pairLabel == name
 		var size uint64
 		for _, v := range list {
-			pairs.add(prefix, v.Value, uint64(v.Series))
+			if listsPairs {
+				pairs.add(prefix, v.Value, uint64(v.Series))
+			}
 			size += labels.SizeOfLabels(name, v.Value, uint64(v.Series))
 		}
 		values.add("", name, uint64(len(list)))

@@ -17,6 +17,7 @@ parameters:
   label: {type: string, description: Label name}
   labels: {type: string, description: "Labels of the target, as a JSON object"}
   limit: {type: integer, minimum: 0, description: Maximum number of results}
+  pair_label: {type: string, description: List only the pairs of this label in seriesCountByLabelValuePair}
   limit_per_metric: {type: integer, description: Maximum number of metadata entries per metric}
   lookback_delta: {$ref: "#/components/schemas/Duration", description: Maximum age of the sample that an instant selector returns}
   "match[]": {type: array, items: {type: string}, description: Series selectors; a series must match at least one}

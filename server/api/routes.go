@@ -187,10 +187,10 @@ func (a *API) statusRoutes() []Route {
 			Data:     answered(a.selfMetrics),
 		},
 		{
-			Methods: []string{"GET"}, Path: "/api/v1/status/tsdb",
+			Methods: []string{"GET", "POST"}, Path: "/api/v1/status/tsdb",
 			Summary: "Get cardinality statistics",
 			Role:    auth.Read, Scoped: true,
-			Params:   "limit start end match[]",
+			Params:   "limit start end match[] pair_label",
 			Response: cardinality{},
 			Data:     answered(a.tsdb), ReadsData: true,
 		},

@@ -109,6 +109,9 @@ func teamIsolationChecks() isolationChecks {
 		"/api/v1/manual": func(w *teamIsolation) { // It is too large to compare repeatedly.
 			require.Empty(w.t, idsIn(w.expect(w.clients[0].token, 200, "GET", "/api/v1/manual", "")))
 		},
+		"/api/v1/manual/search": func(w *teamIsolation) {
+			require.Contains(w.t, w.expect(w.clients[0].token, 200, "GET", "/api/v1/manual/search?words=restore+a+backup", ""), `"anchor":"restoring-a-backup"`)
+		},
 		"/api/v1/notifications": func(w *teamIsolation) {
 			require.JSONEq(w.t, `{"status":"success","data":[]}`, w.expect(w.clients[0].token, 200, "GET", "/api/v1/notifications", ""))
 		},

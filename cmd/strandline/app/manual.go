@@ -1,6 +1,10 @@
 package app
 
 import (
+	"context"
+	_ "embed"
+	"sync"
+
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/manualindex"
@@ -11,7 +15,10 @@ import (
 	"github.com/strandline-db/strandline/server/httpjson"
 )
 
-// manualFeature serves all pages of the manual to the web UI.
+//go:embed openapi.yaml
+var manualDefinitions string
+
+// manualFeature serves the pages of the manual to the web UI, and searches them.
 type manualFeature struct{ wiring.FeatureDefaults }
 
 type manualPage struct {
@@ -22,13 +29,24 @@ type manualPage struct {
 
 // Routes implements server.Feature.
 func (manualFeature) Routes() []api.Route {
-	return api.Declare(api.SectionUI, "", []api.Route{
+	index := sync.OnceValue(manualindex.NewIndex) // most servers are never searched
+	return api.Declare(api.SectionUI, manualDefinitions, []api.Route{
 		{
 			Methods: []string{"GET"}, Path: "/api/v1/manual", AllowHEAD: true,
 			Summary: "Get the pages of the manual",
 			Role:    auth.Read, Scoped: true, Admission: api.QueuedSeparately,
 			Response: api.Schema{Name: "ManualPages", Value: []manualPage{}},
 			Handler:  serveManual,
+		},
+		{
+			Methods: []string{"GET"}, Path: "/api/v1/manual/search",
+			Summary: "Search the text of the manual",
+			Role:    auth.Read, Scoped: true, Admission: api.QueuedSeparately,
+			Params:   "words!",
+			Response: api.Schema{Name: "ManualHits", Value: []manualindex.Hit{}},
+			Data: func(_ context.Context, p api.Params) (any, error) {
+				return index().Search(p.Get("words")), nil
+			},
 		},
 	})
 }
