@@ -68,9 +68,10 @@ func TestPageEndsQuery(t *testing.T) {
 	}
 	p.signOut()
 	p.signIn("admin", "password")
-	p.await("the button", row+`?.querySelector('button')?.innerText === 'Cancel'`)
+	p.await("the button", row+`?.querySelector('button')?.innerText === 'Stop query'`)
 	p.read(row + `.querySelector('button').focus()`)
 	p.press("Enter", 13, "\r")
+	p.doubleClick("dialog.confirm button", "Stop query", "true")
 	if got := <-answers; !strings.Contains(got, "killed") {
 		t.Errorf("the client got %s", got)
 	}
@@ -178,8 +179,10 @@ func TestPageMove(t *testing.T) {
 	const moves = `document.querySelector('[aria-label="Shard moves"]')`
 	p.await("the move, and no error", moves+`.innerText.includes('shard 0 from n3 to n4: catching up') &&
 		document.querySelector('[aria-label=Shards]').innerText.includes('catching up') && !document.querySelector('.error')`)
-	p.click("button", "Pause after")
+	p.doubleClick("button", "Pause after", moves+`.innerText.includes('Resume')`)
 	p.await("the pause", moves+`.innerText.includes('0 of 1 done, paused')`)
-	p.click("button", "Roll back the current move")
+	p.doubleClick("button", "Roll back the current move", `document.querySelector('dialog.confirm') !== null`)
+	p.awaitText(`[aria-label="Shard moves"] h2`, "paused")
+	p.click("dialog.confirm button", "Roll back")
 	p.await("its end", moves+` === null`)
 }

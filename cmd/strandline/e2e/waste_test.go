@@ -233,15 +233,13 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 	shot("cost-preview")
 	const series = `cache_debug{id="0",zone="z0"}`
 	require.False(t, dropsSample(t, s, series))
-	p.click(".drop-preview button", "Drop metric")
+	p.doubleClick(".drop-preview button", "Drop metric", `document.activeElement.matches('.drops .wide-table')`)
 	p.awaitText(".drops", "cache_debug")
-	p.await("the focus on the list of drops", `document.activeElement.matches('.drops .wide-table')`)
 	p.awaitText(".costs tbody tr", "Dropped")
 	require.True(t, dropsSample(t, s, series))
 	shot("cost-dropped")
-	p.click(".drops button", "Undo")
+	p.doubleClick(".drops button", "Undo", `document.activeElement.matches('.tabs [aria-pressed=true]')`)
 	p.await("no drops", `document.querySelector('.drops') === null`)
-	p.await("the focus on the current tab", `document.activeElement.matches('.tabs [aria-pressed=true]')`)
 	require.False(t, dropsSample(t, s, series))
 
 	// A label is dropped from the cardinality view, which does not count as use either.

@@ -1,11 +1,11 @@
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { ActionButton, ActionStatus, useAction, type Undoable } from '../action'
 import { base, go } from '../address'
 import { restoreFocus } from '../focus'
 import { plural, short, time } from '../format'
 import { Since } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
-import { errorMessage } from '../server'
 import { useSession, type Session } from '../session'
 import { CheckList, ReferenceLink } from './checklist'
 import { breaks, type Check, type Reference } from './checks'
@@ -61,23 +61,7 @@ export function DropAction({ target, drops, params }: { target: Target, drops: D
   return <a class="drop" aria-label={name} href={base + browseLink(params, { drop_metric: metric, drop_label: label })}>Drop{label !== '' && ' label'}…</a>
 }
 
-/** Returns a function that adds or removes a drop, whether a request is in flight, and the last error. */
-function useChange(done: () => void): [(method: 'POST' | 'DELETE', t: Target) => void, boolean, JSX.Element | false] {
-  const session = useSession()
-  const [{ busy, error }, set] = useState({ busy: false, error: '' })
-  const change = (method: 'POST' | 'DELETE', t: Target): void => {
-    restoreFocus(method === 'POST' ? '.drop-preview .danger:enabled, .drops .wide-table' : currentTab)
-    set({ busy: true, error: '' })
-    session.server.change(method, `admin/drops?${queryOf(t)}`).then(() => {
-      set({ busy: false, error: '' })
-      done()
-    }, (e: unknown) => {
-      session.judge(e)
-      set({ busy: false, error: errorMessage(e) })
-    })
-  }
-  return [change, busy, error !== '' && <p class="error" role="alert">{error}</p>]
-}
+const change = ({ server }: Session, method: 'POST' | 'DELETE', t: Target): Promise<unknown> => server.change(method, `admin/drops?${queryOf(t)}`)
 
 /** Shows the effect of the drop that the URL specifies, with the button that applies it. */
 export function DropPreview({ params, dropped }: { params: URLSearchParams, dropped: () => void }): JSX.Element | null {
@@ -93,10 +77,14 @@ function Confirmation({ target, params, dropped }: { target: Target, params: URL
     close()
   }
   const polled = usePolled<Effect>('admin/drops/dry_run', paramsOf(target), 0)
-  const [change, busy, error] = useChange(() => {
-    dropped()
+  const session = useSession()
+  const action = useAction()
+  const drop = async (): Promise<void> => {
+    // A failed request may have taken effect, so the list is reloaded in both cases.
+    await change(session, 'POST', target).finally(dropped)
+    restoreFocus('.drops .wide-table')
     close()
-  })
+  }
   const section = useRef<HTMLElement>(null)
   useEffect(() => section.current?.focus({ preventScroll: true }), [])
   const effect = useMeasuring(polled) && !target.label ? null : polled.data
@@ -105,9 +93,9 @@ function Confirmation({ target, params, dropped }: { target: Target, params: URL
     <PollStatus on={polled} />
     {effect ? <Consequences effect={effect} complete={polled.warnings.length === 0} /> : polled.error === '' && <p class="note">Evaluating rules and dashboards with and without the drop…</p>}
     {params.getAll('filter').some(f => !f.startsWith('__name__=')) && <p class="warning">The drop is not limited to the label values that you have selected in this view.</p>}
-    {error}
+    <ActionStatus of={action} />
     <div class="tools">
-      <button class="danger" disabled={!effect || busy} onClick={() => change('POST', target)}>Drop {target.label ? 'label' : 'metric'}{effect?.checks.some(breaks) && ' anyway'}</button>
+      <ActionButton action={action} work={drop} class="danger" disabled={!effect}>Drop {target.label ? 'label' : 'metric'}{effect?.checks.some(breaks) && ' anyway'}</ActionButton>
       <button onClick={cancel}>Cancel</button>
       {target.label && target.metric && <a href={base + browseLink(params, { drop_metric: '' })}>Preview for all metrics</a>}
     </div>
@@ -150,19 +138,24 @@ export function References({ list }: { list: Reference[] }): JSX.Element {
 /** Lists the drops in effect, newest first. */
 export function DropList({ drops }: { drops: Polled<Drop[]> }): JSX.Element {
   const session = useSession()
-  const [change, busy, error] = useChange(drops.again)
+  const action = useAction(drops)
+  const remove = async (d: Drop): Promise<Undoable> => {
+    await change(session, 'DELETE', d)
+    restoreFocus(currentTab)
+    return { text: `Stopped dropping ${describe(d)}.`, undo: () => change(session, 'POST', d) }
+  }
   const list = drops.data ?? []
   return <>
     <PollStatus on={drops} />
+    <ActionStatus of={action} />
     {list.length > 0 && <section class="drops" aria-label="Drops">
       <h2>Dropped from new samples <i>{plural(list.length, 'drop')}</i></h2>
-      {error}
       <div class="wide-table" tabIndex={0} role="region" aria-label="Drops in effect"><table>
         <thead><tr>{['Metric', 'Label', 'Since', 'By'].map(title => <th key={title} scope="col">{title}</th>)}<td /></tr></thead>
         <tbody>{list.map(d => <tr key={queryOf(d)}>
           <th scope="row">{d.metric ?? <i>all metrics</i>}</th><td class="word">{d.label ?? <i>the whole metric</i>}{d.suspended && <span class="warning"> is not being dropped, because {d.suspended}</span>}</td>
           <td class="word"><Since t={Date.parse(d.created) / 1000} /></td><td class="word">{d.by ?? '–'}</td>
-          <td>{mayDrop(session) && <button disabled={busy} aria-label={`Undo the drop of ${describe(d)}`} onClick={() => change('DELETE', d)}>Undo</button>}</td>
+          <td>{mayDrop(session) && <ActionButton action={action} work={() => remove(d)} aria-label={`Undo the drop of ${describe(d)}`}>Undo</ActionButton>}</td>
         </tr>)}</tbody>
       </table></div>
     </section>}

@@ -70,7 +70,7 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     {backup !== '' && <p class="note">{backup}</p>}
     {full && settings.data && (me === '' || status.data) && <Nodes status={status.data} stale={status.error !== ''} name={runtime?.hostname ?? ''} health={health} stores={storesMetrics} ownSelector={ownSelector} standby={isStandby(pair)} />}
     {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
-    {status.data && <Moves status={status.data} changed={status.again} />}
+    <Moves status={status} />
     {status.data?.split && <SplitProgress split={status.data.split} />}
     {status.data?.split && status.data.recommendedShards !== undefined && <SplitAdvice shards={status.data.split.shards} recommended={status.data.recommendedShards} />}
     {settings.data && <RemoteWrite node={me} stores={storesMetrics} ownSelector={ownSelector} />}

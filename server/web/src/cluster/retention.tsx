@@ -41,7 +41,7 @@ export function Retention({ retention }: { retention: string }): JSX.Element {
       <textarea rows={3} aria-label="Retention rules (YAML list)" placeholder={example} spellcheck={false} value={proposal.rules} onInput={e => edit({ rules: e.currentTarget.value })} />
       <div class="filters">
         <label>Default retention <input size={6} placeholder={retention} value={proposal.retention} onInput={e => edit({ retention: e.currentTarget.value })} /></label>
-        <button disabled={result.running === true}>{result.running ? 'Counting…' : 'Dry run'}</button>
+        <button aria-busy={result.running === true} disabled={result.running === true}>{result.running ? 'Counting…' : 'Dry run'}</button>
       </div>
     </form>}
     {result.error !== undefined && <p class="error" role="alert">{result.error}</p>}

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { ActionButton, ActionStatus, useAction } from '../action'
 import { plural, short } from '../format'
 import { State } from '../parts'
 import { useOwnSelector } from '../ownseries'
-import { usePolled } from '../polled'
-import { errorMessage } from '../server'
+import { usePolled, type Polled } from '../polled'
 import { useSession } from '../session'
 import { byNode, inZoneOrder, leaderOf, moveError, type Member, type Move, type Shard, type Status, type Vector } from './status'
 
@@ -71,15 +71,15 @@ function Fetching({ node }: { node: string }): JSX.Element | null {
 }
 
 /** Lists unfinished shard moves, and lets an admin pause, resume or cancel them. */
-export function Moves({ status: { plan, moves = [] }, changed }: { status: Status, changed: () => void }): JSX.Element | null {
+export function Moves({ status }: { status: Polled<Status> }): JSX.Element | null {
   const session = useSession()
-  const [error, fail] = useState('')
+  const action = useAction(status)
+  const { plan, moves = [] } = status.data ?? {}
   if (!plan || plan.state === 'done' || plan.state === 'cancelled') return null
+
   const remaining = moves.filter(m => !ended(m))
-  const change = (what: string): void => void session.server.answer(`admin/cluster/${what}`, {}, undefined, true).then(() => {
-    fail('')
-    changed()
-  }, (e: unknown) => fail(errorMessage(e)))
+  const planned = remaining.length > 1 ? ` and cancel ${plural(remaining.length - 1, 'planned move')}` : ''
+  const change = (what: string) => (): Promise<unknown> => session.server.answer(`admin/cluster/${what}`, {}, undefined, true)
   return <section aria-label="Shard moves">
     <h2>Shard moves <i>{plan.why}: {moves.length - remaining.length} of {moves.length} done, {plan.state}</i></h2>
     <ul>{remaining.map(m => <li key={`${m.shard} ${m.to ?? ''}`}>
@@ -87,9 +87,10 @@ export function Moves({ status: { plan, moves = [] }, changed }: { status: Statu
       {moveError(m) !== '' ? <> <span class="error">{moveError(m)}</span></> : m.phase === 'catching up' && <Fetching node={m.to ?? ''} />}
     </li>)}</ul>
     {session.may('admin') && plan.state !== 'cancelling' && <p>
-      {plan.state === 'paused' ? <button onClick={() => change('resume')}>Resume</button> : <button onClick={() => change('pause')}>Pause after the current step</button>}{' '}
-      <button class="danger" onClick={() => change('cancel')}>Roll back the current move{remaining.length > 1 && ` and cancel ${plural(remaining.length - 1, 'planned move')}`}</button>
+      <ActionButton action={action} work={change(plan.state === 'paused' ? 'resume' : 'pause')}>{plan.state === 'paused' ? 'Resume' : 'Pause after the current step'}</ActionButton>{' '}
+      <ActionButton action={action} work={change('cancel')} class="danger"
+        confirm={`Roll back the current move${planned}? The data that it has copied is discarded. Completed moves remain.`}>Roll back the current move{planned}</ActionButton>
     </p>}
-    {error !== '' && <p class="error" role="alert">{error}</p>}
+    <ActionStatus of={action} />
   </section>
 }

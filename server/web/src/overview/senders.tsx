@@ -1,11 +1,11 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { ActionButton, ActionStatus, useAction, type Action } from '../action'
 import { plural, time } from '../format'
 import { matcher } from '../matchers'
 import { graphOf, Since } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import type { Labels } from '../result'
-import { errorMessage } from '../server'
 import { useSession } from '../session'
 
 const path = 'status/silent_senders'
@@ -27,6 +27,7 @@ const nameOf = (labels: Labels): string => `{${Object.entries(labels).map(([name
 /** Lists the silent senders, and lets an editor dismiss one that was removed on purpose. */
 export function SilentSenders({ of }: { of: Polled<Silent> }): JSX.Element | null {
   const [showsAll, showAll] = useState(false)
+  const action = useAction(of)
   const senders = of.data?.senders ?? []
   if (senders.length === 0) return null
 
@@ -36,37 +37,22 @@ export function SilentSenders({ of }: { of: Polled<Silent> }): JSX.Element | nul
       {!showsAll && senders.length > maxListed && <button onClick={() => showAll(true)}>Show all {senders.length.toLocaleString('en')}</button>}
     </div>
     <PollStatus on={of} />
-    {senders.slice(0, showsAll ? undefined : maxListed).map(s => <Row key={s.id} sender={s} dismissed={of.again} />)}
+    {senders.slice(0, showsAll ? undefined : maxListed).map(s => <Row key={s.id} sender={s} action={action} />)}
+    <ActionStatus of={action} />
   </section>
 }
 
-function Row({ sender, dismissed }: { sender: Sender, dismissed: () => void }): JSX.Element {
+function Row({ sender, action }: { sender: Sender, action: Action }): JSX.Element {
   const session = useSession()
-  const [step, setStep] = useState<'idle' | 'confirming' | 'running'>('idle')
-  const [error, setError] = useState('')
   const selector = selectorOf(sender.labels)
-
-  const dismiss = (): void => {
-    setStep('running')
-    setError('')
-    session.server.change('DELETE', `${path}?sender=${sender.id}`).then(dismissed, (e: unknown) => {
-      setError(errorMessage(e))
-      setStep('idle')
-    })
-  }
+  const name = selector === '{}' ? 'without external labels' : nameOf(sender.labels)
+  const question = `Dismiss the sender ${name}? Do so only if it was removed on purpose. Its alert then resolves, instead of firing until ${time(Date.parse(sender.until) / 1000)}.`
 
   return <div>
-    <p>
-      <a href={graphOf(`count(up${selector})`)}>{selector === '{}' ? 'A sender without external labels' : <code>{nameOf(sender.labels)}</code>}</a>
-      {sender.credential !== undefined && <i> with the credential {sender.credential}</i>}
-      {' '}has not reported its {plural(sender.targets, 'target')} since <Since t={Date.parse(sender.since) / 1000} />.{' '}
-      {step === 'idle' && session.may('editor') && sender.readOnly !== true && <button onClick={() => setStep('confirming')}>Dismiss…</button>}
-    </p>
-    {step !== 'idle' && <p class="note">
-      Dismiss this sender only if it was removed on purpose. Its alert then resolves, instead of firing until {time(Date.parse(sender.until) / 1000)}.{' '}
-      <button disabled={step === 'running'} onClick={dismiss}>{step === 'running' ? 'Dismissing…' : 'Dismiss sender'}</button>{' '}
-      <button disabled={step === 'running'} onClick={() => setStep('idle')}>Cancel</button>
-    </p>}
-    {error !== '' && <p class="error" role="alert">{error}</p>}
+    <a href={graphOf(`count(up${selector})`)}>{selector === '{}' ? `A sender ${name}` : <code>{name}</code>}</a>
+    {sender.credential !== undefined && <i> with the credential {sender.credential}</i>}
+    {' '}has not reported its {plural(sender.targets, 'target')} since <Since t={Date.parse(sender.since) / 1000} />.{' '}
+    {session.may('editor') && sender.readOnly !== true &&
+      <ActionButton action={action} work={() => session.server.change('DELETE', `${path}?sender=${sender.id}`)} confirm={question}>Dismiss sender</ActionButton>}
   </div>
 }
