@@ -1,32 +1,39 @@
 import { createContext } from 'preact'
 import { useContext, useLayoutEffect, useState } from 'preact/hooks'
+import { withTime, zoomsAfter } from './zoom'
 
 /** The path that the server's own begins with, such as / or /metrics-db/ behind a proxy. */
 export const base = new URL('..', import.meta.url).pathname
 
-/** What is known of an entry of the browser's history beside its address. */
-interface Entry { way: Way }
+/** The state of an entry of the browser's history. For zooms, see zoomsAfter. */
+interface Entry { way: Way, zooms?: string[] }
 export type Way = 'push' | 'typing' | 'zoom' | 'replace'
 
-const way = (): Way | undefined => (history.state as Entry | null)?.way
+const entry = (): Entry | null => history.state as Entry | null
 const moved = new Set<() => void>()
-const tell = (): void => moved.forEach(f => f())
-addEventListener('popstate', tell)
+const notify = (): void => moved.forEach(f => f())
+addEventListener('popstate', notify)
 
-/** Leads to an address below the base. All edits until Enter are one entry of the history. */
-export function go(to: string, by: Way = 'push'): void {
-  const entry: Entry = { way: by }
-  const same = base + to === location.pathname + location.search || by === 'typing' && way() === 'typing' || by === 'replace'
-  if (!same) history.pushState(entry, '', base + to)
-  else if (way() !== 'zoom') history.replaceState(entry, '', base + to)
-  tell()
+/** Navigates to an address below the base. All edits until Enter are one entry of the history. */
+export function go(to: string, way: Way = 'push'): void {
+  const from = new URL(location.href)
+  const next: Entry = { way, zooms: zoomsAfter(entry()?.zooms ?? [], from, new URL(base + to, from), way === 'zoom') }
+  const replaces = base + to === from.pathname + from.search || way === 'typing' && entry()?.way === 'typing' || way === 'replace'
+  if (replaces) history.replaceState(next, '', base + to)
+  else history.pushState(next, '', base + to)
+  notify()
 }
 
-/** Leaves a zoom, if that was the last step, and reports whether it was. */
-export function unzoom(): boolean {
-  if (way() !== 'zoom') return false
-  history.back()
-  return true
+export const isZoomed = (): boolean => (entry()?.zooms ?? []).length > 0
+
+/** Returns to the time range before the last zoom, if there was one, and keeps all other changes. */
+export function unzoom(): void {
+  const zooms = entry()?.zooms ?? []
+  const previous = zooms.at(-1)
+  if (previous === undefined) return
+
+  history.pushState({ way: 'push', zooms: zooms.slice(0, -1) } satisfies Entry, '', withTime(new URL(location.href), previous))
+  notify()
 }
 
 /** Replaces the address for a part of another view, such as the panels of a dashboard on the overview. Their controls then open that view. */

@@ -1,22 +1,28 @@
 import { serverNow } from './clock'
+import { duration } from './format'
 import type { Frame } from './result'
 import type { Span } from './span'
 
 /** The offsets that a graph can be compared with, in seconds, and their labels. */
 export const compareOffsets = [[3600, '1 hour earlier'], [86400, '1 day earlier'], [604800, '1 week earlier']] as const
 
-export const beforeName = (before: number): string => compareOffsets.find(b => b[0] === before)?.[1] ?? ''
+export const beforeName = (before: number): string => compareOffsets.find(b => b[0] === before)?.[1] ?? (before > 0 ? `${duration(before)} earlier` : '')
 
 /**
- * The span to ask for, to have what was that long before another. While that is live, it stays the same
- * for a quarter of its range, and reaches ahead of it: what came then is known.
+ * Returns the fixed span with the values that a span is compared with. For a live span, it extends beyond the values that are
+ * needed now, so that it has to be loaded again only a few times per time range.
  */
 export function spanBefore(span: Span, before: number, step: number): Span {
   if (span.end !== null) return { range: span.range, end: span.end - before }
-  const hold = Math.max(step, Math.ceil(span.range / 4))
+
+  // The span must end in the past. Steps in the future would repeat the last sample, and stay in the graph as a flat line.
+  const hold = Math.ceil(Math.min(Math.max(step, span.range / 4), before / 2)) || 1
   const end = Math.ceil(serverNow() / hold + 0.1) * hold
   return { range: span.range + 2 * hold, end: end - before }
 }
+
+/** Reports whether the steps of a graph have counterparts at an offset. */
+export const isComparable = (before: number, step: number): boolean => before % step === 0
 
 /** Gives each row what the same series had before. */
 export function beside(frame: Frame, earlier: Frame, before: number): Frame {

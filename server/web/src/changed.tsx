@@ -10,7 +10,7 @@ import { keyOf } from './result'
 import { useSession } from './session'
 import { Spark } from './spark'
 import { Name } from './tables'
-import { linkTo, type View } from './view'
+import { linkTo, withRelatedQuery, type View } from './view'
 
 type FixedView = View & { end: number }
 
@@ -85,7 +85,7 @@ function ChangeTable({ result, view }: { result: Result, view: View }): JSX.Elem
     </tr></thead>
     <tbody>{changes.map(c => <tr key={keyOf(c.metric) + remarkOf(c)}>
       <th scope="row">
-        <a title="Add to the graph" href={base + linkTo({ ...view, picked: '', queries: [...view.queries.filter(q => q !== ''), queryOf(c)] })}>
+        <a title="Add to the graph" href={base + linkTo(withRelatedQuery(view, queryOf(c)))}>
           <Name labels={c.metric} differ={differing(c)} />
         </a>
         {c.series > 1 && <span class="note"> and <a title="List the changed series of this metric"

@@ -1,4 +1,4 @@
-import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, selectedCompletion, type CompletionContext } from '@codemirror/autocomplete'
+import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, currentCompletions, selectedCompletion, type CompletionContext } from '@codemirror/autocomplete'
 import { defaultKeymap, history, historyKeymap, insertNewline } from '@codemirror/commands'
 import { bracketMatching, syntaxHighlighting } from '@codemirror/language'
 import { setDiagnostics } from '@codemirror/lint'
@@ -25,12 +25,14 @@ function parses(state: EditorState): boolean {
   return good
 }
 
-/** Reports whether the selected suggestion is already typed in full, so that accepting it would change nothing. */
-function typedInFull(state: EditorState): boolean {
+/** Reports whether a suggestion is already typed in full, so that accepting it would change nothing. */
+function typedInFull(state: EditorState, label = selectedCompletion(state)?.label): boolean {
   const { head } = state.selection.main
-  const label = selectedCompletion(state)?.label
   return label !== undefined && /\$?[\w:]*$/.exec(state.sliceDoc(Math.max(0, head - label.length - 1), head))?.[0] === label
 }
+
+/** Reports whether the word at the cursor is only the beginning of what is being suggested. */
+const isCompleting = (state: EditorState): boolean => completionStatus(state) !== null && !currentCompletions(state).some(c => typedInFull(state, c.label))
 
 /** Replaces the selection with a typed letter. Chromium would add an inline style, which the Content Security Policy forbids. */
 function typeOverSelection(e: InputEvent, view: EditorView): boolean {
@@ -67,7 +69,8 @@ export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
     const runAfterPause = (): void => {
       clearTimeout(timer)
       timer = setTimeout(() => {
-        if (completionStatus(view.state) === null && parses(view.state)) submit(view, true)
+        const isEdited = view.state.doc.toString() !== known.current
+        if (isEdited && !isCompleting(view.state) && parses(view.state)) submit(view, true)
       }, pause)
     }
     // PromQLExtension would add its linter and its HTTP client to the bundle.
@@ -93,7 +96,8 @@ export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
         keymap.of([...completionKeymap, { key: 'Enter', run }, { key: 'Mod-Enter', run }, { key: 'Shift-Enter', run: insertNewline }, ...closeBracketsKeymap, ...historyKeymap, ...defaultKeymap]),
         EditorView.updateListener.of(u => {
           if (u.docChanged) now.current.edit?.(u.state.doc.toString())
-          if (u.docChanged && u.transactions.some(t => ['input', 'delete', 'undo', 'redo'].some(e => t.isUserEvent(e)))) runAfterPause()
+          // Suggestions can arrive or close long after the edit.
+          if (u.docChanged || completionStatus(u.state) !== completionStatus(u.startState)) runAfterPause()
         }),
       ],
     })

@@ -10,7 +10,7 @@ export interface EditorProps {
   error: string
   span: () => { start: number, end: number } // the time range in which autocompletion looks for names
   focus: boolean // take the focus and select the text when the editor appears
-  runOnBlur?: boolean // for forms, which would otherwise lose an edit that does not parse
+  runOnBlur?: boolean // so that the next action uses the text in the editor, even if it does not parse
   edit?: (text: string) => void // receives every edit, including those that do not parse; it must not change the text property
   run: (text: string, typing: boolean) => void
 }

@@ -1,10 +1,10 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { ActionButton, ActionStatus, useAction } from './action'
-import { go, unzoom, useAddress, type Way } from './address'
+import { go, isZoomed, unzoom, useAddress, type Way } from './address'
 import { Age } from './age'
 import { CreateAlert } from './alerts/create'
-import { beforeName, compareOffsets, beside, spanBefore } from './before'
+import { beforeName, compareOffsets, beside, isComparable, spanBefore } from './before'
 import { Changed } from './changed'
 import { serverNow } from './clock'
 import { Colours } from './colours'
@@ -33,11 +33,11 @@ import { InRuleView, useServer, ViewNote } from './ruleview'
 import { isRange, Samples } from './samples'
 import { useSession } from './session'
 import { ShareLink } from './sharelink'
-import { anchoredEnd, chosenStep, useGrowth, zoomed } from './span'
+import { anchoredEnd, chosenStep, pausedAt, useGrowth, zoomed } from './span'
 import { StepSelect } from './stepselect'
 import { unitOfBuckets } from './suggest'
 import { Legend, Nearest, Values } from './tables'
-import { linkTo, parseView, type View } from './view'
+import { keepQueries, letterOf, linkTo, parseView, type View } from './view'
 
 const rememberAfter = 5000 // ms until a query that ran without Enter is added to the history
 
@@ -96,6 +96,7 @@ function Contents(): JSX.Element {
   const frame = useMemo(() => view.before > 0 ? beside(queries.frame, earlier.frame, view.before) : queries.frame, [queries.frame, earlier.frame, view.before])
   const slots = useMemo(() => colours.assign(frame.rows), [frame])
   const rows = useMemo(() => shownOf(frame.rows, view.picked), [frame, view.picked])
+  const lines = useMemo(() => rows.map(r => view.ownAxes[r.query] ? { ...r, looks: { axis: `Query ${letterOf(r.query)}` } } : r), [rows, view.ownAxes.join()])
   const { events, error, loading } = useEvents(view.events, view)
   const plan = useMemo((): Plan | undefined => {
     const marks = view.limits.flatMap(value => value === null ? [] : [{ value, colour: '--bad' }])
@@ -114,9 +115,11 @@ function Contents(): JSX.Element {
     if (!typing && panes[i]?.error && query === view.queries[i]) queries.again()
   }
   const zoom = (start: number, end: number): void => show({ ...now.current, ...zoomed(view, frame.end, start, end) }, 'zoom')
-  const back = (): void => {
-    if (!unzoom() && view.end !== null) show({ ...view, end: null })
-  }
+  const showsChanges = view.changes && view.end !== null
+  // The search compares two fixed periods, so it pauses a live view.
+  const toggleChanges = (): void => show({ ...view, ...view.end === null && pausedAt(view, Math.floor(serverNow())), changes: !showsChanges })
+  const toggleAxis = (i: number): void => show({ ...view, ownAxes: view.queries.map((_, k) => (view.ownAxes[k] ?? false) !== (k === i)) })
+  const compareError = earlier.panes.find((p, i) => p.error !== '' && panes[i]?.error === '')?.error
 
   const exporting = useAction()
   const download = async (): Promise<void> => {
@@ -124,16 +127,17 @@ function Contents(): JSX.Element {
     if (view.before > 0) all = beside(all, await earlier.completeFrame(), view.before)
 
     const columns = shownOf(all.rows, view.picked).flatMap(({ query, labels, values, then }): Column[] => {
-      const column = { name: selector(labels) || (view.queries[query] ?? ''), source: String.fromCharCode(65 + query), labels, values }
+      const column = { name: selector(labels) || (view.queries[query] ?? ''), source: letterOf(query), labels, values }
       return then ? [column, { ...column, name: `${column.name} (${beforeName(view.before)})`, values: then }] : [column]
     })
     downloadCSV('Explore', timeTable(all.times, columns))
   }
 
   return <Page span={view} newest={frame.end} go={span => show({ ...view, ...span })}>
-    <VariableNames value={exploreVariables}>{view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} expanded={expanded[i] ?? ''} pane={panes[i]} span={view} heatmap={view.show === 'heatmap'}
+    <VariableNames value={exploreVariables}>{view.queries.map((q, i) => <Query key={i} letter={letterOf(i)} text={q} expanded={expanded[i] ?? ''} pane={panes[i]} span={view} heatmap={view.show === 'heatmap'}
       run={(text, typing) => change(i, text, typing)} end={p => queries.end(p)}
-      {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}</VariableNames>
+      {...view.queries.length > 1 && i > 0 && view.show === 'graph' && { axis: { isOwn: view.ownAxes[i] ?? false, toggle: () => toggleAxis(i) } }}
+      {...view.queries.length > 1 && { remove: () => show(keepQueries(view, (_, k) => k !== i)) }} />)}</VariableNames>
     {view.ruleView !== '' && <p class="note">These queries are evaluated like the rule. <ViewNote /> <button onClick={() => show({ ...view, ruleView: '' })}>Use my own view</button></p>}
     <div class="tools">
       {view.queries.length < 26 && !empty && <button class="quiet" onClick={() => show({ ...view, queries: [...view.queries, ''], limits: [...view.limits, null] })}>Add query</button>}
@@ -141,14 +145,14 @@ function Contents(): JSX.Element {
       {graphed && <StepSelect span={view} step={view.step === null ? null : step} choose={s => show({ ...view, step: s })} />}
       {graphed && <select aria-label="Compare" value={String(view.before)} onChange={e => show({ ...view, before: Number(e.currentTarget.value) })}>
         <option value="0">Compare with…</option>
-        {compareOffsets.map(([s, name]) => <option key={s} value={String(s)}>{name}</option>)}
+        {compareOffsets.map(([s, name]) => <option key={s} value={String(s)} disabled={!isComparable(s, step)}>{name}</option>)}
       </select>}
       {!empty && view.show === 'graph' && <button class="quiet" aria-pressed={view.exemplars} onClick={() => show({ ...view, exemplars: !view.exemplars })}>Exemplars</button>}
       {graphed && <button class="quiet" aria-pressed={view.events} title="Mark alerts, process restarts and version changes in the graph" onClick={() => show({ ...view, events: !view.events })}>Events</button>}
       {!empty && <SaveView view={view} />}
       {rows.length > 0 && <ActionButton class="quiet" action={exporting} work={download}>Download CSV</ActionButton>}
       {!empty && <CreateAlert queries={forRules} />}
-      {!empty && view.end !== null && <button class="quiet find-changes" aria-pressed={view.changes} title="List other metrics that changed significantly in this time range" onClick={() => show({ ...view, changes: !view.changes })}>What else changed?</button>}
+      {!empty && <button class={view.end !== null || isZoomed() ? 'quiet find-changes' : 'quiet'} aria-pressed={showsChanges} title="List other metrics that changed significantly in this time range" onClick={toggleChanges}>What else changed?</button>}
       {!empty && <Menu stays text="Share">{() =>
         <ShareLink label="Link to this view" span={view} staleSince={() => queries.old ? frame.end : 0} addressWith={span => linkTo({ ...view, ...span })} />}</Menu>}
       {!empty && <button class="quiet more" aria-expanded={allTools} onClick={() => showAllTools(!allTools)}>{allTools ? 'Less' : 'More'}</button>}
@@ -166,18 +170,20 @@ function Contents(): JSX.Element {
       <Examples run={query => show({ ...view, queries: [query] })} />
     </section>}
     {!session.denied && expanded.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
-      {view.queries.length > 1 && <h2>Query {String.fromCharCode(65 + i)}</h2>}
+      {view.queries.length > 1 && <h2>Query {letterOf(i)}</h2>}
       {isRange(q) ? <Samples query={q} end={tableEnd(i)} live={view.end === null} /> : <InstantTable query={q} end={tableEnd(i)} live={view.end === null} />}
     </section>)}
     {stepped.some(q => q.trim() !== '') && (view.show === 'values'
-      ? <Values frame={frame} rows={rows} queries={view.queries} old={queries.old} />
+      ? <Values frame={frame} rows={rows} queries={view.queries} old={queries.old} lettered={view.queries.length > 1} />
       : view.show === 'heatmap'
-        ? <Heatmap frame={frame} unit={unitOfBuckets(view.queries[0] ?? '')} old={queries.old} zoom={zoom} back={back} point={point} />
-        : <Graph frame={frame} rows={rows} slots={slots} old={queries.old} zoom={zoom} back={back} point={point} {...plan && { plan }} onDraw={u => {
+        ? <Heatmap frame={frame} unit={unitOfBuckets(view.queries[0] ?? '')} old={queries.old} zoom={zoom} back={unzoom} point={point} />
+        : <Graph frame={frame} rows={lines} slots={slots} old={queries.old} zoom={zoom} back={unzoom} point={point} {...plan && { plan }} onDraw={u => {
           overlay.plot = u
           overlay.drawn()
         }} />)}
     {view.show === 'graph' && view.exemplars && !empty && <Exemplars queries={stepped.filter(q => q.trim() !== '')} span={view} overlay={overlay} />}
+    {compareError !== undefined && <p class="error" role="alert">Failed to load the values from {beforeName(view.before)}: {compareError}</p>}
+    {graphed && !isComparable(view.before, step) && <p class="note warning">The step is too long for a comparison with {beforeName(view.before)}. Select a shorter time range or a longer offset.</p>}
     {view.end === null && <Age of={queries} />}
     {view.show === 'graph' && pointed?.at && <Nearest frame={frame} queries={view.queries} slots={slots} index={pointed.index} at={pointed.at} />}
     {!empty && view.changes && view.end !== null && <Changed view={{ ...view, end: view.end }} show={show} />}

@@ -7,13 +7,14 @@ import { serverNow } from './clock'
 import type { Entry as DashboardEntry } from './dashboards/model'
 import { addressOf } from './dashboards/owner'
 import { ruleTargets, type Target } from './findrules'
-import { entriesOf, manualLink, readManual, type Entry } from './manual'
+import { manualLink, readManual, settingsOf, type ManualHit } from './manual'
 import { nameOf, places } from './places'
+import { useLoaded } from './polled'
 import { searchWords } from './server'
 import { useSession, type Session } from './session'
 
 const each = 6 // of a kind
-const kinds = ['Dashboard', 'SLO', 'Active alert', 'Alert', 'Rule', 'Scrape pool', 'Node', 'Setting', 'Manual'] // in the order of the results
+const kinds = ['Dashboard', 'SLO', 'Active alert', 'Alert', 'Rule', 'Scrape pool', 'Node', 'Setting'] // in the order of the results
 
 /** The tabs of views, which are found like the views themselves. */
 const tabs: Target[] = [
@@ -48,14 +49,29 @@ async function others(session: Session): Promise<Target[]> {
     session.scoped ? null : ask('status/flags').then(flags => (flags as Record<string, string> | null)?.['cluster-node'] ? ask('cluster/status') : null) as Promise<{ nodes: { name: string, address: string }[] } | null>,
     readManual(server).catch(() => []),
   ])
-  const entry = (e: Entry): Target => ({ kind: e.setting ? 'Setting' : 'Manual', name: e.name, text: e.text, to: manualLink(e.page.name, e.at) })
   return [
     ...(dashboards?.dashboards ?? []).map(d => ({ kind: 'Dashboard', name: d.title, text: [d.team ?? [], d.tags ?? []].flat().join(' '), to: addressOf(d, session) })),
     ...ruleTargets(rules?.groups ?? [], serverNow()),
     ...(pools?.scrapePools ?? []).map(name => ({ kind: 'Scrape pool', name, text: '', to: `targets?pool=${encodeURIComponent(name)}` })),
     ...(nodes?.nodes ?? []).map(n => ({ kind: 'Node', name: n.name, text: n.address, to: 'cluster' })),
-    ...manual.flatMap(entriesOf).map(entry),
+    ...settingsOf(manual).map(s => ({ kind: 'Setting', name: s.name, text: s.text, to: manualLink('configuration', s.at) })),
   ]
+}
+
+async function findMetrics({ server }: Session, words: string[], signal: AbortSignal): Promise<Target[]> {
+  const { results } = await server.search('metric_names', { ...searchWords(words), include_metadata: 'true', limit: String(each) }, signal)
+  return (results as { name: string, help?: string }[]).map(m => ({ kind: 'Metric', name: m.name, text: m.help ?? '', to: `browse?metric=${encodeURIComponent(m.name)}` }))
+}
+
+async function findSections({ server }: Session, text: string, signal: AbortSignal): Promise<Target[]> {
+  const hits = await server.ask('manual/search', { words: text }, signal) as ManualHit[]
+  return hits.slice(0, each).map(h => ({ kind: 'Manual', name: h.heading === '' ? h.title : `${h.title} › ${h.heading}`, text: h.excerpt, to: manualLink(h.page, h.anchor) }))
+}
+
+/** Runs a search whenever its text changes. The previous results stay while it is pending, so that the list does not flicker. */
+function useSearch(search: ((signal: AbortSignal) => Promise<Target[]>) | null, text: string): { found: Target[], pending: boolean, error: string } {
+  const { data, error, loading } = useLoaded(search, [text], 0)
+  return { found: error === '' ? data ?? [] : [], pending: search !== null && loading && error === '', error }
 }
 
 /** Opens the dialog. */
@@ -72,10 +88,20 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
   const session = useSession()
   const dialog = useRef<HTMLDialogElement>(null)
   const [typed, type] = useState('')
-  const [rest, setRest] = useState<Target[] | null>(null)
-  const [metrics, set] = useState<Target[]>([])
   const [at, point] = useState(0)
+  const [hasPressedEnter, setPressedEnter] = useState(false) // while the results were pending
   const words = typed.toLowerCase().split(/\s+/).filter(w => w !== '')
+  const edit = (text: string): void => {
+    type(text)
+    point(0)
+    setPressedEnter(false)
+  }
+
+  const searches = open && words.length > 0
+  const rest = useSearch(open ? () => others(session) : null, '')
+  const metrics = useSearch(searches ? signal => findMetrics(session, words, signal) : null, typed)
+  const sections = useSearch(searches ? signal => findSections(session, typed, signal) : null, typed)
+  const isPending = searches && [rest, metrics, sections].some(s => s.pending)
 
   useEffect(() => {
     const key = (e: KeyboardEvent): void => {
@@ -88,30 +114,21 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
   }, [])
   useLayoutEffect(() => { // before the next keystroke, which would otherwise go to the view
     if (!open) return
-    type('')
+    edit('')
     dialog.current?.showModal()
-    others(session).then(setRest, () => setRest([]))
   }, [open])
-  useEffect(() => {
-    point(0)
-    if (words.length === 0) {
-      set([])
-      return undefined
-    }
-    const abort = new AbortController()
-    session.server.search('metric_names', { ...searchWords(words), include_metadata: 'true', limit: String(each) }, abort.signal).then(({ results }) =>
-      set((results as { name: string, help?: string }[]).map(m => ({ kind: 'Metric', name: m.name, text: m.help ?? '', to: `browse?metric=${encodeURIComponent(m.name)}` }))), () => undefined)
-    return () => abort.abort()
-  }, [typed])
 
   const views = [...places.map(p => ({ kind: 'View', name: nameOf(p, session.scoped), text: p.aliases?.join(', ') ?? '', to: p.path })), ...tabs.filter(t => !(t.unscopedOnly && session.scoped))]
   const named = views.filter(v => v.name.toLowerCase().startsWith(words.join(' ')))
   const actions = findActions(session, words).map((a): Target => ({ ...a, kind: 'Action' }))
   const matching = (): Target[] => {
-    const loaded = kinds.flatMap(kind => best((rest ?? []).filter(t => t.kind === kind), words))
+    const loaded = kinds.flatMap(kind => best(rest.found.filter(t => t.kind === kind), words))
     // Metric names match loosely, so they must not hide the alert or SLO whose name is being typed.
     const urgent = loaded.filter(t => ['Active alert', 'SLO'].includes(t.kind) && t.name.toLowerCase().startsWith(words.join(' ')))
-    return [...new Set([...named, ...actions, ...urgent, ...metrics, ...loaded, ...best(views.filter(v => !named.includes(v)), words)])]
+    // The description of some setting contains almost any words, so the ranked sections of the manual come before such matches.
+    const described = loaded.filter(t => t.kind === 'Setting' && !words.every(w => t.name.includes(w)))
+    const otherViews = best(views.filter(v => !named.includes(v)), words)
+    return [...new Set([...named, ...actions, ...urgent, ...metrics.found, ...loaded.filter(t => !described.includes(t)), ...otherViews, ...sections.found, ...described])]
   }
   const found = !open ? [] : words.length === 0 ? [...views, ...actions] : matching()
   const navigate = (t: Target | undefined): void => {
@@ -120,8 +137,18 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
     go(t.to)
     scrollTo(0, 0)
   }
+
+  // Until all responses have arrived, the first result can belong to an earlier text. Views and actions require no request.
+  const awaitsFirst = isPending && at === 0 && named.length + actions.length === 0
+  useEffect(() => {
+    if (!hasPressedEnter || awaitsFirst) return
+    setPressedEnter(false)
+    navigate(found[at])
+  }, [hasPressedEnter, awaitsFirst])
+
   const keys = (e: KeyboardEvent): void => {
-    if (e.key === 'Enter') navigate(found[at])
+    if (e.key === 'Enter' && awaitsFirst) setPressedEnter(true)
+    else if (e.key === 'Enter') navigate(found[at])
     else if (e.key === 'ArrowDown') point(Math.min(at + 1, found.length - 1))
     else if (e.key === 'ArrowUp') point(Math.max(at - 1, 0))
     else return
@@ -131,11 +158,12 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
     if (e.target === dialog.current) dialog.current?.close() // beside it
   }}>
     <input {...combobox} aria-expanded="true" aria-controls="found" aria-activedescendant={`found-${at}`} aria-label="Search" autocomplete="off"
-      placeholder="Search actions, metrics, dashboards, alerts, SLOs, nodes, settings and the manual" value={typed} onInput={e => type(e.currentTarget.value)} onKeyDown={keys} />
-    <ul id="found" role="listbox" aria-label="Search results">{found.map((t, i) => <li key={`${t.kind}${t.to}${t.name}`} id={`found-${i}`} role="option" aria-selected={i === at}
+      placeholder="Search actions, metrics, dashboards, alerts, SLOs, nodes, settings and the manual" value={typed} onInput={e => edit(e.currentTarget.value)} onKeyDown={keys} />
+    <ul id="found" role="listbox" aria-label="Search results" aria-busy={isPending}>{found.map((t, i) => <li key={`${t.kind}${t.to}${t.name}`} id={`found-${i}`} class={t.kind === 'Manual' ? 'excerpt' : undefined} role="option" aria-selected={i === at}
       ref={e => {
         if (i === at) e?.scrollIntoView({ block: 'nearest' })
       }} onClick={() => navigate(t)}><b>{t.name}</b><span>{t.text}</span><i>{t.kind}</i></li>)}</ul>
-    {open && words.length > 0 && found.length === 0 && <p class="note">{rest ? 'No results.' : 'Searching…'}</p>}
+    {metrics.error !== '' && <p class="error" role="alert">The results are incomplete. {metrics.error}</p>}
+    {(hasPressedEnter || searches && found.length === 0 && metrics.error === '') && <p class="note">{isPending ? 'Searching…' : 'No results.'}</p>}
   </dialog>
 }

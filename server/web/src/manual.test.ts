@@ -1,22 +1,18 @@
 import { expect, test } from 'vitest'
-import { entriesOf, groupsOf, type Entry } from './manual'
+import { groupsOf, settingsOf, type Setting } from './manual'
 
-const entries = (name: string, ...lines: string[]): Entry[] => entriesOf({ name, title: 'Title', text: ['# Title', ...lines].join('\n') })
-
-test('comments in code blocks are not headings', () => {
-  const found = entries('backup', '## Create', '```sh', '# every night', 'strandline backup', '```', '## Restore `--force`', '```', '# once', '```')
-  expect(found.map(e => [e.name, e.at])).toEqual([['Title', ''], ['Create', 'create'], ['Restore --force', 'restore---force']])
-})
+const settings = (name: string, ...lines: string[]): Setting[] => settingsOf([{ name, text: ['# Title', ...lines].join('\n') }])
 
 test('the configuration page has an entry for each setting', () => {
-  const found = entries('configuration',
+  const found = settings('configuration',
     '## Every setting',
+    '```sh', '# not a heading', '```',
     '- `listen` (`127.0.0.1:9595`): Address to listen on.',
     '- `users` (file only, reload): Users (see below): one',
     '  per line.',
     '- `insecure`: Allow plain HTTP.',
     '```yaml', '- `example`: not a setting', '```')
-  expect(found.filter(e => e.setting).map(e => [e.name, e.at, e.text])).toEqual([
+  expect(found.map(e => [e.name, e.at, e.text])).toEqual([
     ['listen', 'every-setting', 'Address to listen on.'],
     ['users', 'every-setting', 'Users (see below): one per line.'],
     ['insecure', 'every-setting', 'Allow plain HTTP.'],
@@ -31,5 +27,5 @@ test('pages are grouped in the order of the server', () => {
 })
 
 test('lists on other pages are not settings', () => {
-  expect(entries('live', '- `step`: Interval between results.').map(e => e.name)).toEqual(['Title'])
+  expect(settings('live', '- `step`: Interval between results.')).toEqual([])
 })

@@ -4,8 +4,11 @@ import type { Server } from './server'
 /** A page of the user's manual, in Markdown. */
 export interface ManualPage { name: string, title: string, text: string, group?: string }
 
-/** A search result in the manual: a page, a section or a setting. at is the anchor within the page. */
-export interface Entry { page: ManualPage, name: string, at: string, text: string, setting?: boolean }
+/** A section of the manual that matches a search. heading is empty for the introduction of a page. */
+export interface ManualHit { page: string, title: string, heading: string, anchor: string, excerpt: string }
+
+/** A setting and its description. at is the anchor of its section on the configuration page. */
+export interface Setting { name: string, at: string, text: string }
 
 export async function readManual(server: Server): Promise<ManualPage[]> {
   const all = await server.ask('manual') as Omit<ManualPage, 'title'>[]
@@ -22,19 +25,19 @@ export const manualLink = (page: string, at = ''): string => `manual?page=${page
 
 const codeBlock = /^ *```.*\n[^]*?^ *```.*$/gm
 
-/** Returns the searchable entries of a page: its title, its headings and, on the configuration page, its settings. */
-export function entriesOf(page: ManualPage): Entry[] {
-  const found: Entry[] = [{ page, name: page.title, at: '', text: page.name }]
-  let at = ''
+/** Returns the settings that the configuration page lists. */
+export function settingsOf(pages: Pick<ManualPage, 'name' | 'text'>[]): Setting[] {
+  const page = pages.find(p => p.name === 'configuration')?.text ?? ''
   // Comments in code blocks look like headings. A list item that is wrapped counts as one line.
-  const lines = page.text.replace(codeBlock, '').replace(/\n {2,}(?=\S)/g, ' ').split('\n')
+  const lines = page.replace(codeBlock, '').replace(/\n {2,}(?=\S)/g, ' ').split('\n')
+
+  const found: Setting[] = []
+  let at = ''
   for (const line of lines.slice(1)) {
     const heading = /^#+ (.*)/.exec(line)?.[1]
     const [, name, text = ''] = /^- `([\w-]+)`(?: \(.*?\))?: (.*)/.exec(line) ?? []
-    if (heading !== undefined) {
-      at = anchor(heading)
-      found.push({ page, name: heading.replaceAll('`', ''), at, text: page.title })
-    } else if (name !== undefined && page.name === 'configuration') found.push({ page, name, at, text, setting: true })
+    if (heading !== undefined) at = anchor(heading)
+    else if (name !== undefined) found.push({ name, at, text })
   }
   return found
 }

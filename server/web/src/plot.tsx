@@ -7,6 +7,7 @@ import { serverNow } from './clock'
 import { lookCount } from './colours'
 import { shifted } from './format'
 import type { Frame } from './result'
+import { selectByTouch } from './touchzoom'
 
 /** What every graph over time can do. */
 export interface Moves {
@@ -122,6 +123,7 @@ function options(now: { current: Props }, place: HTMLElement): uPlot.Options {
     // uPlot's own ticks miss midnight if the UTC offset changes on the first day.
     axes: [{ ...axis, splits: (_u, _axis, from, to, step) => tickTimes(from, to, step), values: ticks, space: 72, size: 32 }, ...(parts.axes ?? []).map(a => ({ ...axis, ...a, grid: { ...axis.grid, ...a.grid } }))],
     hooks: {
+      init: [selectByTouch],
       setSelect: [u => {
         if (u.select.width < 4) return
         now.current.zoom(u.posToVal(u.select.left, 'x'), u.posToVal(u.select.left + u.select.width, 'x'))

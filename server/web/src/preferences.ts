@@ -38,5 +38,5 @@ export function prefer(p: Preferences): void {
 
 /** The style sheet's colours follow the scheme. */
 export function apply(p: Preferences): void {
-  document.documentElement.style.colorScheme = p.theme
+  document.documentElement.dataset.theme = p.theme
 }

@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { serverNow } from './clock'
 import { Editor } from './editor'
@@ -7,6 +7,7 @@ import { useLazy } from './lazy'
 import { exploreLimit } from './limit'
 import { emptyNotice, warningsOf, type Pane } from './queries'
 import { useSession } from './session'
+import { useSettled } from './settled'
 import type { Span } from './span'
 import { useTick } from './tick'
 
@@ -19,27 +20,40 @@ interface Props {
   heatmap?: boolean // the result is shown as a heatmap, which includes all series
   run: (text: string, typing?: boolean) => void
   end: (p: Pane) => void
+  axis?: { isOwn: boolean, toggle: () => void }
   remove?: () => void // none: it is the only one
 }
 
 const loadExplain = async () => (await import('./explain/explain')).Explain
 
 /** A query editor with its statistics, errors and hints. */
-export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, heatmap = false, run, end, remove }: Props): JSX.Element {
+export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, heatmap = false, run, end, axis, remove }: Props): JSX.Element {
   const { denied } = useSession()
   const [explained, explain] = useState(false)
   const { loaded: Explain, failed: loadFailed } = useLazy(explained ? loadExplain : null)
   const failed = pane !== undefined && pane.error !== ''
   const explainable = !denied && expanded.trim() !== '' && (!pane || pane.query === '' || pane.ready || failed)
+
+  // An edit runs automatically only if it is complete. Until then, the results belong to another query, and are dimmed.
+  const [draft, setDraft] = useState(text)
+  useLayoutEffect(() => setDraft(text), [text])
+  const isEdited = useSettled(draft !== text) && draft !== text
+
+  // Removing the editor takes the focus from it. Running its text then would lead back to this view.
+  const isMounted = useRef(true)
+  useLayoutEffect(() => () => { isMounted.current = false }, [])
+
   const completionSpan = (): { start: number, end: number } => {
     const end = span.end ?? Math.ceil(serverNow())
     return { start: end - Math.max(3600, span.range), end }
   }
-  return <section class="query" aria-label={`Query ${letter}`}>
+  return <section class={isEdited ? 'query edited' : 'query'} aria-label={`Query ${letter}`}>
     <b aria-hidden="true">{letter}</b>
-    <Editor label={letter} text={text} error={pane?.error ?? ''} span={completionSpan} focus={text === ''} run={run} />
+    <Editor label={letter} text={text} error={pane?.error ?? ''} span={completionSpan} focus={text === ''} runOnBlur edit={setDraft}
+      run={(query, typing) => isMounted.current && run(query, typing)} />
     <span class="facts">
-      {!denied && <QueryStats pane={pane} live={span.end === null} end={end} />}
+      {isEdited ? <span class="warning">Press Enter to run</span> : !denied && <QueryStats pane={pane} live={span.end === null} end={end} />}
+      {axis && <label title="Draw this query on a separate value axis"> <input type="checkbox" checked={axis.isOwn} onChange={axis.toggle} /> Own axis</label>}
       {explainable && <button class="quiet" aria-expanded={explained} onClick={() => explain(!explained)}>Explain</button>}
     </span>
     {remove && <button class="quiet" aria-label={`Remove query ${letter}`} title="Remove query" onClick={remove}>×</button>}

@@ -122,6 +122,7 @@ export interface Row {
 export interface Looks {
   colour?: string | undefined // a name of the style sheet
   right?: boolean // has its axis there
+  axis?: string // the label of an additional axis, which it shares only with the rows that have the same one
   below?: boolean // zero: for pairs such as sent and received
   stack?: 'normal' | 'percent' | undefined
   draw?: 'lines' | 'bars' | 'points' | undefined

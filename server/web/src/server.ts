@@ -10,6 +10,8 @@ export class ServerError extends Error {
   }
 }
 
+const unexpectedResponse = ({ status }: Response): ServerError => new ServerError(status, '', `Unexpected response from the server or a proxy (HTTP ${status}).`)
+
 /** The warning about a result that exceeds the limit parameter. Its text is the same as in Prometheus, and warnings have no codes. */
 export const truncationWarning = 'results truncated due to limit'
 
@@ -106,10 +108,13 @@ export class Server {
     throw new ServerError(res.status, errorType, error)
   }
 
-  /** Returns what a search finds: the server answers it line by line. */
+  /** Searches all stored data, instead of only the last hour. The response has one JSON object per line. */
   async search(what: 'metric_names' | 'label_names' | 'label_values', params: Params, signal?: AbortSignal): Promise<{ results: unknown[], more: boolean }> {
-    const res = await this.request(`search/${what}?${formOf(params).toString()}`, { signal: signal ?? null })
-    const lines = (await res.text()).trim().split('\n').map(l => JSON.parse(l) as Envelope & { results?: unknown[], has_more?: boolean })
+    const res = await this.request(`search/${what}`, { method: 'POST', body: formOf({ start: '0', ...params }), signal: signal ?? null })
+    const text = await res.text()
+    if (!text.startsWith('{')) throw unexpectedResponse(res)
+
+    const lines = text.trim().split('\n').map(l => JSON.parse(l) as Envelope & { results?: unknown[], has_more?: boolean })
     const last = lines.at(-1)
     if (last?.status !== 'success') throw new ServerError(res.status, last?.errorType ?? '', last?.error ?? `Request failed (HTTP ${res.status}).`)
     return { results: lines.flatMap(l => l.results ?? []), more: last.has_more === true }
@@ -131,7 +136,7 @@ export class Server {
       answer = await res.json() as Envelope
     } catch (e) {
       if (init.signal?.aborted) throw e
-      throw new ServerError(res.status, '', `Unexpected response from the server or a proxy (HTTP ${res.status}).`)
+      throw unexpectedResponse(res)
     }
     // A proxy's error page, rejected above, has the time of another clock.
     clock.observeResponse(res, sent)

@@ -10,8 +10,16 @@ export const unitOn = (r: Row): Unit => r.looks?.stack === 'percent' ? 'ratio' :
 /** An axis: its unit stands at each value, or once beside it, if it is a text of the user's own. */
 export interface Side { unit: Unit, label: string, rows: Row[] }
 
-/** The axes of a graph, the left one first. Where none is asked for, two units have one each. */
+/** Returns the axes of a graph, the left one first. */
 export function sides(rows: Row[]): Side[] {
+  const shared = rows.filter(r => r.looks?.axis === undefined)
+  const labels = [...new Set(rows.flatMap(r => r.looks?.axis ?? []))]
+  const additional = labels.flatMap(label => sharedSides(rows.filter(r => r.looks?.axis === label)).map(side => ({ ...side, label })))
+  return shared.length === 0 && additional.length > 0 ? additional : [...sharedSides(shared), ...additional]
+}
+
+/** Returns one or two axes. Unless the rows specify a side, two units have one each. */
+function sharedSides(rows: Row[]): Side[] {
   const units = [...new Set(rows.map(unitOn))]
   const right = rows.filter(r => r.looks?.right)
   let parts = [rows.filter(r => !r.looks?.right), right]

@@ -9,8 +9,7 @@ import type { Pointed } from './graph'
 import { howToPick, pick, shownOf, type Picked } from './picked'
 import { compare, number, type Frame, type Labels, type Row } from './result'
 import { Tip } from './tip'
-
-const letter = (query: number): string => String.fromCharCode(65 + query)
+import { letterOf } from './view'
 
 /** The labels that tell a series from the others; the name of its metric stands alone. */
 export function Name({ labels, differ }: { labels: Labels, differ: string[] }): JSX.Element {
@@ -104,7 +103,7 @@ export function Legend({ live, frame, queries, slots, picked, pointed, before, c
       <thead><tr>{head('name', plural(frame.rows.length, 'series', 'series'))}{columns.map(c => head(c, c === 'last' && at !== null ? time(frame.times[at] ?? 0) : columnTitles[c]))}{before !== '' && <th scope="col" class="number">{before}</th>}</tr></thead>
       <tbody>{listed.map(r => <tr key={r.id} class={shown.has(r) ? '' : 'hidden'}>
         <th scope="row"><button aria-pressed={shown.has(r)} title={howToPick} onClick={e => choose(pick(frame.rows, picked, r, e))}>
-          <Swatch slot={slots.get(r.id) ?? 0} />{many && <b>{letter(r.query)} </b>}
+          <Swatch slot={slots.get(r.id) ?? 0} />{many && <b>{letterOf(r.query)} </b>}
           <span>{frame.rows.length === 1 ? <Name labels={r.labels} differ={Object.keys(r.labels)} /> : <Name labels={r.labels} differ={differ} />}{Object.keys(r.labels).length === 0 && alone(r, queries)}</span>
         </button></th>
         {cells(r)}
@@ -120,7 +119,7 @@ export function Nearest({ frame, queries, slots, index, at }: Pick<LegendProps, 
   const r = frame.rows.find(r => r.id === at.nearest?.id)
   if (!r) return null
   return <Tip at={at}>
-    <Swatch slot={slots.get(r.id) ?? 0} /> {differ.some(n => r.labels[n] !== undefined) ? <Name labels={r.labels} differ={differ} /> : alone(r, queries)}<br />
+    <Swatch slot={slots.get(r.id) ?? 0} /> {queries.length > 1 && `${letterOf(r.query)} `}{differ.some(n => r.labels[n] !== undefined) ? <Name labels={r.labels} differ={differ} /> : alone(r, queries)}<br />
     <b>{detailed(r.values[index] ?? null, r.unit)}</b> at {time(frame.times[index] ?? 0)}
     {r.band && <><br /><i>{bandText(r, index)}</i></>}
   </Tip>
@@ -130,7 +129,7 @@ const maxColumns = 20
 const maxTimes = 200
 
 /** The values of the graph as a table, newest first. */
-export function Values({ frame, rows, queries, old }: { frame: Frame, rows: Row[], queries: string[], old: boolean }): JSX.Element {
+export function Values({ frame, rows, queries, old, lettered }: { frame: Frame, rows: Row[], queries: string[], old: boolean, lettered?: boolean }): JSX.Element {
   const shown = rows.slice(0, maxColumns)
   const { differ } = compare(rows.map(r => r.labels))
   const last = frame.times.length - 1
@@ -139,7 +138,7 @@ export function Values({ frame, rows, queries, old }: { frame: Frame, rows: Row[
   return <div class={old ? 'values old' : 'values'} tabIndex={0} role="region" aria-label="Values">
     {notices.length > 0 && <p class="note">{notices.join(' ')}</p>}
     <table>
-      <thead><tr><th scope="col">Time</th>{shown.map(r => <th key={r.id} scope="col" class="number">{differ.some(n => r.labels[n] !== undefined) ? <Name labels={r.labels} differ={differ} /> : alone(r, queries)}</th>)}</tr></thead>
+      <thead><tr><th scope="col">Time</th>{shown.map(r => <th key={r.id} scope="col" class="number">{lettered && <b>{letterOf(r.query)} </b>}{differ.some(n => r.labels[n] !== undefined) ? <Name labels={r.labels} differ={differ} /> : alone(r, queries)}</th>)}</tr></thead>
       <tbody>{times.map(i => <tr key={frame.times[i]}>
         <th scope="row">{time(frame.times[i] ?? 0)}</th>
         {shown.map(r => <td key={r.id} {...exactProps(r.values[i] ?? null)}>{full(r.values[i] ?? null, r.unit)}</td>)}

@@ -6,6 +6,7 @@ import { bounded, fromParameter, withAnchor, type Span } from './span'
 export interface View extends Span {
   queries: string[]
   limits: (number | null)[] // of each query: a line across the graph
+  ownAxes: boolean[] // of each query: its series have their own value axis
   events: boolean // alerts, restarts and new versions are marked
   show: 'graph' | 'table' | 'values' | 'heatmap' // table: an instant query; values: the points of the graph
   step: number | null // seconds; null: automatic
@@ -18,6 +19,22 @@ export interface View extends Span {
 }
 
 const mostQueries = 26
+
+export const letterOf = (query: number): string => String.fromCharCode(65 + query)
+
+/** Returns a view with some of its queries. Each keeps its settings. */
+export function keepQueries(v: View, keep: (query: string, i: number) => boolean): View {
+  const kept = v.queries.flatMap((query, i) => keep(query, i) ? [{ query, limit: v.limits[i] ?? null, ownAxis: v.ownAxes[i] ?? false }] : [])
+  // The marks of picked series depend on the position of their query.
+  const picked = v.picked.startsWith('{') ? v.picked : ''
+  return { ...v, picked, queries: kept.map(k => k.query), limits: kept.map(k => k.limit), ownAxes: kept.map(k => k.ownAxis) }
+}
+
+/** Returns a view with one more query, which has its own axis, because its values can have any magnitude. */
+export function withRelatedQuery(v: View, query: string): View {
+  const others = keepQueries(v, q => q !== '' && q !== query)
+  return { ...others, picked: '', queries: [...others.queries, query], limits: [...others.limits, null], ownAxes: [...others.ownAxes, true] }
+}
 
 /** Reads the parameters that links to Prometheus' own page have. Range and time are those of the first query. */
 export function parseView(p: URLSearchParams): View {
@@ -34,6 +51,7 @@ export function parseView(p: URLSearchParams): View {
   return {
     queries: queries.length > 0 ? queries : [''],
     limits,
+    ownAxes: queries.map((_, i) => p.get(`g${i}.axis`) === 'own'),
     events: p.get('events') === '1',
     picked: p.get('series') ?? '',
     changes: p.get('changes') === '1',
@@ -60,6 +78,7 @@ export function linkTo(v: View): string {
       p.set(`g${i}.res_type`, 'custom')
       p.set(`g${i}.res_step`, String(v.step))
     }
+    if (v.ownAxes[i]) p.set(`g${i}.axis`, 'own')
     if (v.exemplars) p.set(`g${i}.show_exemplars`, '1')
     if (v.end !== null) p.set(`g${i}.end_input`, new Date(v.end * 1000).toISOString().slice(0, 19).replace('T', ' '))
   })

@@ -1,31 +1,23 @@
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { ComponentChildren, JSX } from 'preact'
 import { base, go, unzoom } from '../address'
+import { Age } from '../age'
 import { Colours } from '../colours'
 import { duration, plural, short } from '../format'
 import { Graph } from '../graph'
 import { graphOf } from '../parts'
 import { shownOf } from '../picked'
+import { PollStatus, useLoaded } from '../polled'
 import { Queries } from '../queries'
-import { errorMessage, type Server } from '../server'
+import type { Server } from '../server'
 import { useSession } from '../session'
 import { useSettled } from '../settled'
 import { stepOf, zoomed, type Span } from '../span'
 import { Legend } from '../tables'
 import { DropAction, noPreview, type Drop } from './drops'
-import { containing, countBy, Growth, maxRows, oneOf, plainSelector, selectorOf, type Count, type Filter } from './growth'
+import { useFirstResult } from './firstresult'
+import { countBy, Growth, oneOf, plainSelector, selectorOf, type Count, type Filter, type Size, type Sizes } from './growth'
 import { browseLink, spanLink } from './link'
-
-interface Size { name: string, value: number }
-
-/** The response of status/tsdb. */
-interface Sizes {
-  headStats: { numSeries: number, numLabelPairs: number }
-  seriesCountByMetricName: Size[]
-  labelValueCountByLabelName: Size[]
-  memoryInBytesByLabelName: Size[]
-  seriesCountByLabelValuePair: Size[]
-}
 
 /** A position in the drill-down. With a label it lists that label's values; with a metric, its labels; otherwise, metrics. */
 interface Scope { filters: Filter[], label: string }
@@ -41,6 +33,7 @@ const splitPair = (pair: string): Filter => {
 const hasWords = (search: string) => ({ name }: { name: string }): boolean => search.toLowerCase().split(/\s+/).every(word => name.toLowerCase().includes(word))
 const growth = (c: Count): number => c.now - c.then
 const maxLines = 5
+const refresh = 60_000 // ms
 
 interface Loaded { counts: Count[], sizes: Sizes | null }
 
@@ -48,15 +41,10 @@ async function load(server: Server, scope: Scope, search: string, span: Span, si
   const { filters, label } = scope
   const counter = new Growth(server, span, signal)
   if (label !== '') return { counts: await counter.values(filters, label, search), sizes: null }
-  const stats = async (...more: string[]): Promise<Sizes> => await server.ask('status/tsdb', {
-    limit: '200', ...span.end !== null && { start: String(span.end - 7200), end: String(span.end) },
-    ...filters.length + more.length > 0 && { 'match[]': selectorOf(filters, ...more) },
-  }, signal) as Sizes
-  const top = (list: Size[]): string[] => list.slice(0, maxRows).map(s => s.name)
-  const sizes = await stats()
-  if (levelOf(scope) === 'Label') return { counts: await counter.labels(filters, top(sizes.labelValueCountByLabelName.filter(s => s.name !== '__name__').filter(hasWords(search)))), sizes: null }
-  const matching = search.trim() === '' ? sizes : await stats(...containing('__name__', search))
-  return { counts: await counter.metrics(filters, top(matching.seriesCountByMetricName)), sizes }
+  if (levelOf(scope) === 'Label') return { counts: await counter.labels(filters, hasWords(search)), sizes: null }
+
+  const [counts, sizes] = await Promise.all([counter.values(filters, '__name__', search), counter.sizes(filters)])
+  return { counts, sizes }
 }
 
 /** Shows series counts and their growth, with a drill-down from metric to label to value. */
@@ -83,24 +71,23 @@ export function Cardinality({ params, span, drops }: { params: URLSearchParams, 
 
 function Breakdown({ scope, params, span, link, drops }: { scope: Scope, params: URLSearchParams, span: Span, link: Link, drops: Drop[] }): JSX.Element {
   const { server } = useSession()
-  const search = useSettled(params.get('q') ?? '')
-  const [{ loaded, error, stale }, set] = useState<{ loaded?: Loaded, error?: string, stale?: boolean }>({})
-  useEffect(() => {
-    const abort = new AbortController()
-    set(old => ({ ...old, stale: true }))
-    load(server, scope, search, span, abort.signal).then(l => set({ loaded: l }), (e: unknown) => abort.signal.aborted || set({ error: errorMessage(e) }))
-    return () => abort.abort()
-  }, [search, span.range, span.end])
-  if (error !== undefined) return <p class="error" role="alert">{error} Use the search box to narrow the selection.</p>
-  if (!loaded) return <p class="note">Loading…</p>
+  const typed = params.get('q') ?? ''
+  const search = useSettled(typed)
+  const polled = useLoaded(signal => load(server, scope, search, span, signal), [search, span.range, span.end], span.end === null ? refresh : 0)
+  const { data: loaded, loading } = polled
 
   const { filters, label } = scope
   const level = levelOf(scope)
   const bySize = params.get('sort') === 'count'
-  const counts = loaded.counts.toSorted((a, b) => (bySize ? 0 : growth(b) - growth(a)) || b.now - a.now || (a.name < b.name ? -1 : 1))
+  const counts = (loaded?.counts ?? []).toSorted((a, b) => (bySize ? 0 : b.added - a.added) || b.now - a.now || (a.name < b.name ? -1 : 1))
   const by = label || '__name__'
-  const query = level === 'Label' ? `count(${selectorOf(filters)})` : countBy(by, selectorOf(filters, oneOf(by, counts.slice(0, maxLines).map(c => c.name))))
   const next = (name: string): Scope => level === 'Label' ? { filters, label: name } : { filters: [...filters, [by, name]], label: '' }
+  useFirstResult(counts[0] && link(next(counts[0].name)).slice(base.length), !loading && search === typed)
+
+  if (loading && polled.error !== '') return <p class="error" role="alert">{polled.error} Use the search box or a shorter time range to narrow the selection.</p>
+  if (!loaded) return <p class="note">Loading…</p>
+
+  const query = level === 'Label' ? `count(${selectorOf(filters)})` : countBy(by, selectorOf(filters, oneOf(by, counts.slice(0, maxLines).map(c => c.name))))
   const sorter = (text: string, active: boolean, sort: string): JSX.Element => <th scope="col" class="number" aria-sort={active ? 'descending' : 'none'}>
     <button onClick={() => go(browseLink(params, { sort }))}>{text}{active && ' ↓'}</button>
   </th>
@@ -109,14 +96,15 @@ function Breakdown({ scope, params, span, link, drops }: { scope: Scope, params:
       <h2>Active series <i>{level !== 'Label' && counts.length > maxLines && `for the first ${maxLines} rows of the table. `}Drag across a jump to compare before and after.</i></h2>
       <SeriesCount query={query} span={span} params={params} />
     </>}
-    <div class={stale ? 'sizes old' : 'sizes'}>
+    <PollStatus on={polled} />
+    <div class={loading ? 'sizes old' : 'sizes'}>
       {counts.length === 0
-        ? <p class="note">{search.trim() === '' ? 'No active series.' : `No ${level.toLowerCase()} matches “${search}”.`}</p>
+        ? <p class="note">{search.trim() === '' ? 'No series in this time range.' : `No ${level.toLowerCase()} matches “${search}”.`}</p>
         : <table class="growth">
-            <caption>{{ Metric: 'The largest metrics. Select one to see its labels.', Label: 'A label that gained values is the likely cause of a jump. Select a label such as job or service to see where the series come from.', Value: `The largest and fastest-growing values of ${label}. Select one to see where it is used.` }[level]}</caption>
-            <thead><tr><th scope="col">{level}</th>{sorter(level === 'Label' ? 'Values' : 'Series', bySize, 'count')}{sorter(`Change in ${duration(span.range)}`, !bySize, '')}{level !== 'Value' && <td />}</tr></thead>
+            <caption>{{ Metric: 'The largest and fastest-growing metrics. Added includes series that have ended since. Select one to see its labels.', Label: 'A label that gained values is the likely cause of a jump. Select a label such as job or service to see where the series come from.', Value: `The largest and fastest-growing values of ${label}. Select one to see where it is used.` }[level]}</caption>
+            <thead><tr><th scope="col">{level}</th>{sorter(level === 'Label' ? 'Values' : 'Series', bySize, 'count')}<th scope="col" class="number">Change</th>{sorter(`Added in ${duration(span.range)}`, !bySize, '')}{level !== 'Value' && <td />}</tr></thead>
             <tbody>{counts.map(c => <tr key={c.name}>
-              <th scope="row"><a href={link(next(c.name))}>{c.name}</a></th><td>{c.now.toLocaleString('en')}</td><td><Change count={c} /></td>
+              <th scope="row"><a href={link(next(c.name))}>{c.name}</a></th><td>{c.now.toLocaleString('en')}</td><td><Change count={c} /></td><td>{c.added.toLocaleString('en')}</td>
               {level !== 'Value' && <td><DropAction target={level === 'Label' ? { metric: metricOf(filters), label: c.name } : { metric: c.name }} drops={drops} params={params} /></td>}
             </tr>)}</tbody>
           </table>}
@@ -147,6 +135,7 @@ export function SeriesCount({ query, span, params }: { query: string, span: Span
   return <div class="series-count">
     {error !== '' && <p class="error" role="alert">{error}</p>}
     <Graph frame={frame} rows={rows} slots={slots} old={queries.old} back={unzoom} point={i => point(i)} zoom={(start, end) => go(spanLink(params, zoomed(span, frame.end, start, end)), 'zoom')} />
+    {span.end === null && <Age of={queries} />}
     {frame.rows.length > 1 && <Legend frame={frame} queries={[query]} slots={slots} picked={picked} pointed={pointed} before="" choose={choose} />}
   </div>
 }
@@ -157,7 +146,7 @@ function TopLabels({ sizes, search, filters, link }: { sizes: Sizes, search: str
     list.filter(s => !s.name.startsWith('__name__')).filter(hasWords(search)).slice(0, 10).map(s => <tr key={s.name}><th scope="row"><a href={link(scope(s.name))}>{s.name}</a></th><td>{text(s.value)}</td></tr>)
   const values = (label: string): Scope => ({ filters, label })
   return <div class="top-labels">
-    <p class="note">{plural(all, 'series', 'series')} with {plural(sizes.headStats.numLabelPairs, 'label-value pair')} in the last 2 hours of the time range.</p>
+    <p class="note">{plural(all, 'series', 'series')} with {plural(sizes.headStats.numLabelPairs, 'label-value pair')} in the time range.</p>
     <Top title="Top labels by value count" column="Values">{rows(sizes.labelValueCountByLabelName, values, n => n.toLocaleString('en'))}</Top>
     <Top title="Top label-value pairs by series count" column="Series">
       {rows(sizes.seriesCountByLabelValuePair, pair => ({ filters: [...filters, splitPair(pair)], label: '' }), n => `${n.toLocaleString('en')} (${short(n / all, 'ratio')})`)}

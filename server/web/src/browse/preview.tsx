@@ -4,7 +4,7 @@ import { serverNow } from '../clock'
 import { number } from '../result'
 import { useSession } from '../session'
 import { Spark } from '../spark'
-import { glance, ignoreUsage, type Found } from './queries'
+import { glance, ignoreUsage, withType, type Found } from './queries'
 
 const [range, step] = [3600, 60]
 
@@ -17,7 +17,8 @@ export function Preview({ metric }: { metric: Found }): JSX.Element {
     const abort = new AbortController()
     const ask = async (): Promise<void> => {
       const end = Math.floor(serverNow() / step) * step
-      const found = await server.ask('query_range', { query: glance(metric, undefined, ignoreUsage), start: String(end - range), end: String(end), step: String(step) }, abort.signal) as { result: { values?: [number, string][] }[] }
+      const typed = await withType(server, metric, serverNow(), abort.signal)
+      const found = await server.ask('query_range', { query: glance(typed, undefined, ignoreUsage), start: String(end - range), end: String(end), step: String(step) }, abort.signal) as { result: { values?: [number, string][] }[] }
       const at = new Map(found.result[0]?.values)
       set(Array.from({ length: range / step + 1 }, (_, i) => number(at.get(end - range + i * step) ?? 'NaN')).map(v => Number.isNaN(v) ? null : v))
     }

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { plural, short } from '../format'
-import { entriesOf } from '../manual'
+import { settingsOf } from '../manual'
 import { usePolled } from '../polled'
 import { clusterSeriesUsage, limitUsage } from './limits'
 import { useOwn } from './status'
@@ -22,7 +22,7 @@ export function LimitsAndSettings({ settings, search, find }: { settings: Settin
   const memory = own(usedRatio, 'memory limit') // usually reached before max-series
   const [open, toggle] = useState(search !== '')
   const manual = usePolled<{ name: string, text: string }[]>(open ? 'manual' : '', {}, 0).data
-  const help = useMemo(() => new Map((manual ?? []).filter(p => p.name === 'configuration').flatMap(p => entriesOf({ ...p, title: '' })).map(e => [e.name, e.text])), [manual])
+  const help = useMemo(() => new Map(settingsOf(manual ?? []).map(e => [e.name, e.text])), [manual])
   const names = Object.keys(settings).sort().filter(n => [n, settings[n], help.get(n)].some(text => text?.includes(search.trim())))
   return <section>
     <h2>Limits</h2>

@@ -138,7 +138,7 @@ function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.E
         toggle={() => show(q => flip(q, 'row', `${i}${suffix}`))}
         reportNewest={t => newest.current = Math.max(newest.current, t)}
         zoom={(start, end) => move(zoomed(span, newest.current, start, end), 'zoom')}
-        back={() => unzoom() || span.end !== null && move({ ...span, end: null })}
+        back={unzoom}
         link={(id, { full, table }) => link(q => {
           if (full !== undefined) q.delete('panel')
           if (full) q.set('panel', id)

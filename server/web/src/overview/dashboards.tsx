@@ -79,7 +79,7 @@ function Panels({ preview: latest, span, zoom, reportNewest }: Props & { preview
     return panels.length > 0 && <div class="grid">{panels.map(({ panel, id }, i) =>
       <PanelView key={id} id={id} panel={panel} board={board} place={{ left: i * width, top: 0, width, height }} table={false} full={false}
         link={({ table }) => linkTo(id, table)} reportNewest={reportNewest} zoom={(start, end) => zoom(zoomed(span, serverNow(), start, end))}
-        back={() => unzoom() || span.end !== null && zoom({ ...span, end: null })} />)}</div>
+        back={unzoom} />)}</div>
   }
 
   // The panels of a dashboard often show only the default of a variable, such as the first host.
