@@ -185,6 +185,7 @@ func (c *responseChecker) checkQueries(f *fixture) {
 	} {
 		require.Contains(f.t, c.check(f, "GET /api/v1/"+target, "", 200), want, target)
 	}
+	c.check(f, "GET /api/v1/manual/search?words=backup", "", 200)
 	c.check(f, "GET /api/v1/query?query=(", "", 400)
 	c.check(f, "GET /api/v1/notifications/live", "", 204)
 	c.check(f, "POST /query?q=create+database+a", "", 200)
