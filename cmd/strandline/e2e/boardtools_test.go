@@ -205,6 +205,7 @@ func checkVersionHistory(p *tab) {
 
 	p.click(".title button", "Edit")
 	p.click("button", "Delete dashboard")
+	p.click("dialog.confirm button", "Delete dashboard")
 	p.click("summary", "Recently deleted")
 	p.click(".versions button", "View and restore")
 	p.click("button", "Restore this version")

@@ -6,60 +6,53 @@ import { defaultInterval } from '../interval'
 import { useOwnMatchers } from '../ownseries'
 import { Page } from '../page'
 import { Palette } from '../palette'
-import { errorMessage } from '../server'
+import { PollStatus } from '../polled'
 import { useSession } from '../session'
 import { parseSpan, putSpan, spanFrom, stepOf, useGrowth, zoomed, type Span } from '../span'
 import { AnnotationControls, Markers, useAnnotations } from './annotations'
 import { dependents, maxValues } from './choices'
 import { Controls } from './controls'
-import { Check, Field, Pick } from './fields'
+import { Check, Field, focusInvalidField, Pick } from './fields'
 import { Health } from './health'
 import { BoardPalette } from './lines'
 import { Links } from './links'
-import { add, fresh, put, type Draft } from './drafts'
+import { addToRow, fresh, put } from './drafts'
 import { EditBar, EditButtons } from './editbar'
-import type { Dashboard, Read, Row, Variable } from './model'
+import type { Dashboard, Row, Variable } from './model'
 import { useNow } from './now'
-import { linkedOwner, OwnerNote, pathOf } from './owner'
+import { linkedOwner, OwnerNote } from './owner'
 import { countOf, PanelView } from './panel'
 import { place } from './place'
+import { copies, findPanel, maxRepeats } from './repeat'
+import { useSaved, type Saved } from './saved'
 import { useScope } from './scope'
 import type { Board } from './scrape'
+import { selectionOf, SelectionOf } from './selection'
 import { ExitKiosk, Share } from './share'
 import { useDraft, type Editing } from './undo'
-import { secondsOr, interpolate, withTimes, type Scope, type Value } from './variables'
+import { secondsOr, interpolate, withTimes, type Scope } from './variables'
 
 /** Shows a dashboard of a team. */
 export function BoardView({ id, team }: { id: string, team: string }): JSX.Element {
   const session = useSession()
-  const [read, set] = useState<Read | null>(null)
-  const [error, fail] = useState('')
   const editing = useDraft(id, team)
   const palette = useMemo(() => new Palette(`dashboard ${id}`), [id])
   const { draft } = editing
-  const drafted = draft !== null
-  useEffect(() => {
-    if (drafted) return undefined
-    const abort = new AbortController()
-    fail('')
-    session.server.ask(pathOf(id, team), {}, abort.signal).then(r => set(r as Read), (e: unknown) => {
-      if (abort.signal.aborted) return
-      session.judge(e)
-      fail(errorMessage(e))
-    })
-    return () => abort.abort()
-  }, [id, session.denied, drafted])
+
+  // A dashboard that has never been saved cannot be loaded.
+  const [openedUnsaved] = useState(draft?.version === '')
+  const saved = useSaved(id, team, !draft || !openedUnsaved && draft.id === id)
+  const { read, polled: { error } } = saved
+
   // A copied address must open the same dashboard for the members of other teams.
   const params = useAddress().searchParams
   const owner = read && !params.has('owner') && params.get('id') === id ? linkedOwner(read, session) : null
   useLayoutEffect(() => {
     if (owner !== null) go(`dashboards?${new URLSearchParams([...params, ['owner', owner]]).toString()}`, 'replace')
   }, [owner])
-  // The next edit can begin before the dashboard has been loaded again, and must start from the saved version.
-  const saved = ({ version, shared, dashboard }: Draft): void =>
-    set(old => old && { ...old, source: 'stored', team, version, dashboard, ...shared !== undefined && { shared } })
+
   const shown = draft ?? read
-  if (shown) return <BoardPalette value={palette}><Shown id={id} team={team} read={read} dashboard={shown.dashboard} editing={editing} saved={saved} /></BoardPalette>
+  if (shown) return <BoardPalette value={palette}><Shown id={id} team={team} dashboard={shown.dashboard} editing={editing} saved={saved} /></BoardPalette>
   return <Page>{error !== '' && !session.denied && <p class="error" role="alert">{error} <a href={`${base}dashboards`}>All dashboards</a></p>}{error !== '' && session.who?.teams?.includes(team) && <OwnerNote team={team} />}</Page>
 }
 
@@ -77,10 +70,11 @@ function useView(dashboard: Dashboard): { p: URLSearchParams, span: Span, link: 
   return { p, span, link, show: (change, way) => go(link(change), way) }
 }
 
-interface ShownProps { id: string, team: string, read: Read | null, dashboard: Dashboard, editing: Editing, saved: (d: Draft) => void }
+interface ShownProps { id: string, team: string, dashboard: Dashboard, editing: Editing, saved: Saved }
 
-function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.Element {
-  const { draft, edit } = editing
+function Shown({ id, team, dashboard, editing, saved }: ShownProps): JSX.Element {
+  const { draft } = editing
+  const { read } = saved
   const { variables = [], rows = [] } = dashboard
   const session = useSession()
   const { p, span, link, show } = useView(dashboard)
@@ -102,26 +96,35 @@ function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.E
     for (const v of values) q.append(`var-${name}`, v)
     for (const d of dependents(variables, name)) q.delete(`var-${d.name}`)
   })
-  const panel = p.get('panel')
-  const change = (f: (d: Dashboard) => void): void => {
-    if (!draft) return
-    const next = structuredClone(draft)
-    f(next.dashboard)
-    edit(next)
-  }
+  const selection = useMemo(() => selectionOf(variables, scope), [dashboard, scope])
+  const change = (f: (d: Dashboard) => void): void => editing.edit(d => f(d.dashboard))
+
+  const isEditing = draft !== null
+  const wanted = p.get('panel')
+  const panel = useMemo(() => scope && wanted !== null ? findPanel(rows, scope, wanted, isEditing) : null, [dashboard, scope, wanted, isEditing])
+
+  // The parameter reveal scrolls once to the panel or row that was just added or edited.
+  const reveal = p.get('reveal')
+  useEffect(() => {
+    if (reveal === null || !scope) return
+    const target = document.getElementById(`panel-${findPanel(rows, scope, reveal, isEditing) ?? ''}`) ?? document.querySelector(`[data-row="${parseInt(reveal, 10)}"]`)
+    target?.scrollIntoView({ block: 'center' })
+    show(q => q.delete('reveal'), 'replace')
+  }, [reveal, scope === null])
 
   const staleSince = (): number => session.live.interrupted ? newest.current : 0
-  return <Page span={span} newest={staleSince()} go={to => move(to)}>
+  return <Page span={span} newest={staleSince()} go={to => move(to)}><SelectionOf value={selection}>
     <div class="title">
-      <h1><a href={`${base}dashboards`}>Dashboards</a> / {panel === null ? dashboard.title : <a href={base + link(q => q.delete('panel'))}>{dashboard.title}</a>}</h1>
+      <h1><a href={`${base}dashboards`}>Dashboards</a> / {wanted === null ? dashboard.title : <a href={base + link(q => q.delete('panel'))} onClick={e => focusInvalidField() !== null && e.preventDefault()}>{dashboard.title}</a>}</h1>
       {withBuiltIns && dashboard.links && <Links links={dashboard.links} scope={withBuiltIns} />}
       {!draft && (p.has('kiosk') ? <ExitKiosk to={link(q => q.delete('kiosk'))} /> : <span class="acts-of-board">
         <Share id={id} team={team} span={span} staleSince={staleSince} />
         <button class="quiet" onClick={() => show(q => q.set('kiosk', '1'))}>Kiosk mode</button>
-        {read && session.mayStore && <EditButtons team={team} read={read} edit={edit} />}
+        {read && session.mayStore && <EditButtons team={team} read={read} edit={editing.reset} />}
       </span>)}
     </div>
-    {draft && <EditBar {...editing} read={read} draft={draft} change={change} saved={saved} />}
+    {draft && <EditBar {...editing} read={read} draft={draft} change={change} saved={saved.replace} />}
+    {!draft && !session.denied && !session.live.unreachable && <PollStatus on={saved.polled} />}
     {span.end === null && <Health newest={() => newest.current} />}
     {read?.source === 'stored' && <OwnerNote team={team} />}
     {dashboard.description && <p class="note">{dashboard.description}</p>}
@@ -131,8 +134,9 @@ function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.E
     </div>}
     {scope && <LimitNotices rows={rows} scope={scope} />}
     {error !== '' && !session.denied && <p class="error" role="alert">{error}</p>}
-    <VariableNames value={names}><Markers value={annotations.markers}>{board && rows.flatMap((row, i) => copies(row.repeat, board.scope).map(({ suffix, scope }) =>
-      <RowView key={`${i}${suffix}`} row={row} id={`${i}${suffix}`} board={scope === board.scope ? board : { ...board, scope }} only={panel}
+    {board && wanted !== null && panel === null && <p class="note warning">The panel of this link does not exist, so all panels are shown.</p>}
+    <VariableNames value={names}><Markers value={annotations.markers}>{board && rows.flatMap((row, i) => copies(row.repeat, board.scope, isEditing).map(({ suffix, scope }) =>
+      <RowView key={`${i}${suffix}`} row={row} index={i} id={`${i}${suffix}`} board={scope === board.scope ? board : { ...board, scope }} only={panel}
         open={p.getAll('row').includes(`${i}${suffix}`) === (row.collapsed === true)} tables={p.getAll('table')}
         {...draft ? { change: (f: (r: Row) => void) => change(d => d.rows?.[i] && f(d.rows[i])), remove: () => change(d => d.rows?.splice(i, 1)), variables } : {}}
         toggle={() => show(q => flip(q, 'row', `${i}${suffix}`))}
@@ -146,7 +150,7 @@ function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.E
         })} />))}</Markers></VariableNames>
     {!board && error === '' && <p class="note">Loading variables…</p>}
     {rows.length === 0 && <p class="note">This dashboard has no panels yet.{draft ? ' Click Add panel to create one.' : session.mayStore && ' Click Edit to add one.'}</p>}
-  </Page>
+  </SelectionOf></Page>
 }
 
 /** Adds a value to a list in the address, or takes it out. */
@@ -157,8 +161,6 @@ function flip(p: URLSearchParams, name: string, value: string): void {
   for (const v of was ? others : [...others, value]) p.append(name, v)
 }
 
-const maxRepeats = 1000
-
 /** Warns about variables with more values than queries and repeats can use. */
 function LimitNotices({ rows, scope }: { rows: Row[], scope: Scope }): JSX.Element {
   const repeated = new Set(rows.flatMap(r => [r, ...r.panels ?? []]).map(x => x.repeat))
@@ -168,18 +170,9 @@ function LimitNotices({ rows, scope }: { rows: Row[], scope: Scope }): JSX.Eleme
   </>)}</>
 }
 
-/** The scopes of something that is repeated by a variable: one for each value. */
-function copies(repeat: string | undefined, scope: Scope): { suffix: string, scope: Scope }[] {
-  const value = scope.get(repeat ?? '')
-  if (repeat === undefined || !value) return [{ suffix: '', scope }]
-  return value.values.slice(0, maxRepeats).map((v, i) => {
-    const alone: Value = { values: [v], shown: [(value.texts ?? value.shown)[i] ?? v], data: value.data === true }
-    return { suffix: `:${v}`, scope: new Map([...scope, [repeat, alone]]) }
-  })
-}
-
 interface RowProps {
   row: Row
+  index: number
   id: string
   board: Board
   only: string | null // the panel that is shown alone
@@ -195,21 +188,29 @@ interface RowProps {
   variables?: Variable[]
 }
 
-function RowView({ row, id, board, only, open, tables, toggle, link, change, remove, variables = [], ...common }: RowProps): JSX.Element | null {
+function RowView({ row, index, id, board, only, open, tables, toggle, link, change, remove, variables = [], ...common }: RowProps): JSX.Element | null {
   const panels = useMemo(() => {
-    const all = (row.panels ?? []).flatMap((panel, i) => copies(panel.repeat, board.scope).map(({ suffix, scope }) => ({ panel, i, id: `${id}.${i}${suffix}`, board: scope === board.scope ? board : { ...board, scope } })))
+    const all = (row.panels ?? []).flatMap((panel, i) => copies(panel.repeat, board.scope, change !== undefined).map(({ suffix, scope }) => ({ panel, i, id: `${id}.${i}${suffix}`, board: scope === board.scope ? board : { ...board, scope } })))
     const places = place(all.map(a => a.panel))
     return all.map((a, i) => ({ ...a, place: places[i] ?? { left: 0, top: 0, width: 24, height: 8 } })).sort((a, b) => a.place.top - b.place.top || a.place.left - b.place.left)
-  }, [row, board, id])
+  }, [row, board, id, change === undefined])
   const shown = only === null ? panels : panels.filter(p => p.id === only)
   if (only !== null && shown.length === 0) return null
   const title = interpolate(row.title ?? '', board.scope)
   const isOpen = open || title === '' || only !== null
-  return <section class="band" aria-label={title === '' ? 'Panels' : title}>
+
+  // The ID of a copy contains the value of its variable, so the editor continues with the position of the panel.
+  const editPanel = (at: number) => (f: (r: Row, at: number) => void): void => change?.(r => {
+    const { repeat } = r.panels?.[at] ?? {}
+    f(r, at)
+    if (only !== null && r.panels?.[at]?.repeat !== repeat) go(link(`${index}.${at}`, { full: true }), 'replace')
+  })
+
+  return <section class="band" data-row={index} aria-label={title === '' ? 'Panels' : title}>
     {title !== '' && only === null && <h2><button class="quiet" aria-expanded={isOpen} onClick={toggle}>{isOpen ? '▾' : '▸'} {title}{!isOpen && <span class="note"> {countOf(row.panels ?? [])}</span>}</button></h2>}
     {change && only === null && <RowForm row={row} variables={variables} form={i => go(link(`${id}.${i}`, { full: true }))} change={change} remove={remove} />}
-    {isOpen && <div class={only === null ? 'grid' : 'grid only'}>{shown.map(p => <PanelView key={p.id} {...common} {...p} table={tables.includes(p.id)} full={only !== null} link={to => link(p.id, to)}
-      {...change ? { variables, edit: (f: (r: Row, at: number) => void) => change(r => f(r, p.i)) } : {}}
+    {isOpen && <div class={only === null ? 'grid' : 'grid only'}>{shown.map(p => <PanelView key={only === null ? p.id : p.i} {...common} {...p} table={tables.includes(p.id)} full={only !== null} link={to => link(p.id, to)}
+      {...change ? { variables, edit: editPanel(p.i) } : {}}
       place={only === null ? p.place : { left: 0, top: 0, width: 24, height: 16 }} />)}</div>}
   </section>
 }
@@ -220,10 +221,7 @@ function RowForm({ row, variables, form, change, remove }: { row: Row, variables
     <Field label="Row title" size={24} placeholder="No title" value={row.title} set={text => change(r => put(r, 'title', text))} />
     {variables.length > 0 && <Pick label="Repeat by" value={row.repeat} none="None" of={variables.map(v => v.name)} set={name => change(r => put(r, 'repeat', name))} />}
     <Check label="Collapsed by default" value={row.collapsed} set={on => change(r => put(r, 'collapsed', on || undefined))} />
-    <button onClick={() => {
-      change(r => add({ title: '', rows: [r] }, fresh))
-      form(row.panels?.length ?? 0)
-    }}>Add panel</button>
+    <button onClick={() => change(r => form(addToRow(r, fresh)))}>Add panel</button>
     <button class="danger" onClick={remove}>Delete row and {countOf(row.panels ?? [])}</button>
   </div>
 }

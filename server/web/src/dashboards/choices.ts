@@ -84,7 +84,7 @@ export async function scopeOf(server: Pick<Server, 'answer'>, variables: Variabl
     const maybeAll = v.all === true && inURL.join() === 'All' // older links of Grafana name the option by its text
     const { options, truncated } = v.filters || explicit && !maybeAll && !v.grafanaRegex?.includes('(?<text>') ? { options: new Map<string, string>(), truncated: false }
       : await choices(server, v, scope, span, '', signal)
-    const selection = (values: string[]): Value => ({ values, shown: values.map(x => textOf(v, x, options)), data: fromData(v), all: false })
+    const selection = (values: string[]): Value => ({ values, shown: values.map(x => textOf(v, x, options)), data: fromData(v), all: false, authored: values.every(x => (v.values ?? [v.constant ?? v.textbox]).includes(x)) })
     const defaults = wanted.filter(x => explicit || truncated || options.has(x))
     if (v.filters) scope.set(v.name, { ...selection(wanted.filter(parseFilter)), filters: true })
     else if (wanted.includes(everything) || defaults.length === 0 && v.all || maybeAll && !options.has('All')) scope.set(v.name, allOf(v, { options, truncated }, scope))

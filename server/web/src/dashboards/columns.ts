@@ -1,6 +1,6 @@
 import type { Labels, Row } from '../result'
 import { looksOf, type Show } from './looks'
-import { nameOf, type Panel, type Transformation } from './model'
+import { columnOf, nameOf, type Panel, type Transformation } from './model'
 
 type Cell = string | number | null
 
@@ -14,18 +14,18 @@ interface Part { name: string, lines: { labels: Labels, value: Cell }[] }
 /** Makes the lines of a table from the present values of a panel's queries. */
 export function tableOf(panel: Panel, rows: Row[]): { columns: Column[], lines: Line[] } {
   const queries = panel.queries ?? []
-  const alone = queries.filter(q => !q.hidden).length === 1
   const parts = queries.flatMap((q, i): Part[] => {
-    const name = alone && q.name === undefined ? 'Value' : nameOf(q, i)
+    const name = columnOf(queries, q, i)
     return q.hidden ? [] : [{ name, lines: rows.filter(r => r.query === i).map(r => ({ labels: r.labels, value: r.last })) }]
   })
   const units = new Map(queries.map((q, i) => {
     const [unit = '', other] = new Set(rows.filter(r => r.query === i).map(r => r.unit))
-    return [alone && q.name === undefined ? 'Value' : nameOf(q, i), other === undefined ? unit : ''] // a column can list several metrics
+    return [columnOf(queries, q, i), other === undefined ? unit : ''] // a column can list several metrics
   }))
   const join = panel.transformations?.find(t => t.type === 'joinByField')
   const lines = join ? joined(parts, join) : merged(parts)
 
+  const queryNames = new Map(queries.map((q, i) => [columnOf(queries, q, i), nameOf(q, i)]))
   const values = new Set(parts.map(p => p.name))
   const labels = [...new Set(lines.flatMap(l => [...l.cells.keys()]))].filter(k => !values.has(k) && (k !== '__name__' || new Set(lines.map(l => l.cells.get(k))).size > 1))
   let columns = [...labels, ...values].map(key => ({ key, name: key }))
@@ -33,7 +33,7 @@ export function tableOf(panel: Panel, rows: Row[]): { columns: Column[], lines: 
   return {
     lines,
     columns: columns.flatMap(({ key, name }) => {
-      const query = values.has(key) ? key : ''
+      const query = values.has(key) ? queryNames.get(key) ?? '' : ''
       const { unit = units.get(key), ...show } = looksOf(panel, name, query)
       return show.hidden ? [] : [{ key, name: show.title ?? name, value: query !== '', show: { ...show, ...unit === undefined ? {} : { unit } } }]
     }),

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useContext } from 'preact/hooks'
-import { list, put } from './drafts'
-import { Check, Field, NumberField, Pick, ValueUnit } from './fields'
+import { list, listText, put } from './drafts'
+import { Check, Field, IntegerField, NumberField, Pick, ValueUnit } from './fields'
 import { colours, nameOf, type Link, type Looks, type Mapping, type Override, type Panel, type Threshold, type Transformation } from './model'
 
 /** Changes something within a draft. */
@@ -37,11 +37,12 @@ const within = <K extends string, T>(change: Change<{ [name in K]?: T[] }>, name
 function Pairs({ what, from, to, all = {}, set }: { what: string, from: string, to: string, all: Record<string, string> | undefined, set: (all: Record<string, string> | undefined) => void }): JSX.Element {
   const entries = Object.entries(all)
   const change: Change<[string, string][]> = f => {
-    f(entries)
-    set(entries.length === 0 ? undefined : Object.fromEntries(entries))
+    const next = structuredClone(entries)
+    f(next)
+    set(next.length === 0 ? undefined : Object.fromEntries(next))
   }
   return <List what={what} all={entries} fresh={['', '']} change={change} draw={([key, value], one) => <>
-    <Field label={from} value={key} set={text => one(x => x[0] = text)} />
+    <Field label={from} value={key} check={text => Object.hasOwn(all, text) ? 'This name is already in the list.' : ''} set={text => one(x => x[0] = text)} />
     <Field label={to} value={value} set={text => one(x => x[1] = text)} />
   </>} />
 }
@@ -121,10 +122,10 @@ export function Overrides({ panel, change }: { panel: Panel, change: Change<Pane
         else x[to] = to === 'query' ? queries[0] ?? 'A' : ''
       })} />
       {target === 'query' ? <Pick label="Query" value={o.query} of={queries} set={q => one(x => x.query = q)} />
-      : target === 'except' ? <Field label="All except" placeholder="a, b" value={o.except?.join(', ')} set={names => one(x => x.except = list(names))} /> : <Field label={target === 'name' ? 'Series or column' : 'Regular expression'} value={o[target]} set={value => one(x => x[target] = value)} />}
+      : target === 'except' ? <Field label="All except" placeholder="a, b" value={listText(o.except)} set={names => one(x => x.except = list(names))} /> : <Field label={target === 'name' ? 'Series or column' : 'Regular expression'} value={o[target]} set={value => one(x => x[target] = value)} />}
       <Field label="Display name" value={o.title} set={text('title')} />
       <Field label="Unit" value={o.unit} set={text('unit')} />
-      <NumberField label="Decimals" integer size={3} value={o.decimals} set={number('decimals')} />
+      <IntegerField label="Decimals" min={0} max={15} size={3} value={o.decimals} set={number('decimals')} />
       <NumberField label="Min" size={6} value={o.min} set={number('min')} />
       <NumberField label="Max" size={6} value={o.max} set={number('max')} />
       <Colour value={o.color} none="Automatic" set={c => one(x => put(x, 'color', c))} />
@@ -162,9 +163,9 @@ export function Transformations({ panel, change }: { panel: Panel, change: Chang
         <Check label="Inner join" value={t.mode === 'inner'} set={on => one(x => put(x, 'mode', on ? 'inner' : undefined))} />
       </>}
       {t.type === 'organize' && <>
-        <Field label="Include columns" placeholder="a, b" value={t.include?.join(', ')} set={names('include')} />
-        <Field label="Exclude columns" placeholder="a, b" value={t.exclude?.join(', ')} set={names('exclude')} />
-        <Field label="Column order" placeholder="a, b" value={t.order?.join(', ')} set={names('order')} />
+        <Field label="Include columns" placeholder="a, b" value={listText(t.include)} set={names('include')} />
+        <Field label="Exclude columns" placeholder="a, b" value={listText(t.exclude)} set={names('exclude')} />
+        <Field label="Column order" placeholder="a, b" value={listText(t.order)} set={names('order')} />
         <Pairs what="column rename" from="Column" to="New name" all={t.rename} set={all => one(x => put(x, 'rename', all))} />
       </>}
     </>

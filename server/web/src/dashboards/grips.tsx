@@ -1,9 +1,7 @@
 import type { JSX } from 'preact'
-import type { Place } from './place'
+import { lineHeight, type Place } from './place'
 
 interface Props { name: string, arrange: (by: Partial<Place>) => void }
-
-const line = 38 // pixels from one line of the grid to the next
 
 /** Handles that move and resize a panel with the mouse or the keyboard. */
 export function Grips({ name, arrange }: Props): JSX.Element {
@@ -16,11 +14,11 @@ export function Grips({ name, arrange }: Props): JSX.Element {
     const { offsetWidth, offsetHeight } = panel
     let [x, y] = [0, 0]
     const move = (e: PointerEvent): void => {
-      [x, y] = [Math.round((e.clientX - down.clientX) / column), Math.round((e.clientY - down.clientY) / line)]
+      [x, y] = [Math.round((e.clientX - down.clientX) / column), Math.round((e.clientY - down.clientY) / lineHeight)]
       if (grows) {
         panel.style.width = `${Math.max(column, offsetWidth + x * column)}px`
-        panel.style.height = `${Math.max(line, offsetHeight + y * line)}px`
-      } else panel.style.translate = `${x * column}px ${y * line}px`
+        panel.style.height = `${Math.max(lineHeight, offsetHeight + y * lineHeight)}px`
+      } else panel.style.translate = `${x * column}px ${y * lineHeight}px`
       panel.classList.add('moves')
     }
     const up = (): void => {

@@ -1,10 +1,11 @@
-import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go, useAddress, type Way } from '../address'
 import { Page } from '../page'
-import { errorMessage } from '../server'
+import { PollStatus, usePolled } from '../polled'
 import { useSession } from '../session'
-import { begin } from './editbar'
+import { begin, draftAddress } from './begin'
+import { newId, unsavedDrafts } from './drafts'
 import { Open } from './open'
 import { addressOf } from './owner'
 import type { Entry, Source } from './model'
@@ -12,21 +13,25 @@ import { Versions } from './versions'
 
 const origins: Record<Source, string> = { shipped: 'Built-in', file: 'From file', stored: 'Saved on server' }
 
-const beginNew = (team: string, way: Way): void => begin({ id: `new-${Date.now().toString(36)}`, team, unnamed: true, version: '', dashboard: { title: 'New dashboard' } }, way)
+const beginNew = (team: string, way: Way): void =>
+  begin({ id: newId('new'), team, unnamed: true, untouched: true, version: '', dashboard: { title: 'New dashboard' } }, team, way)
+
+/** Links to the dashboards with unsaved changes in this tab. A new one is in no other list. */
+function Unsaved(): JSX.Element | null {
+  const session = useSession()
+  const drafts = unsavedDrafts()
+  if (drafts.length === 0) return null
+  return <p class="note unsaved">Unsaved changes in this tab: {drafts.map(({ id, draft }) =>
+    <a key={`${id} ${draft.team}`} href={base + draftAddress(id, draft.team, session.team)}>{draft.dashboard.title}</a>)}</p>
+}
 
 /** Lists the dashboards, filtered by search text and tag. */
 export function List(): JSX.Element {
   const session = useSession()
   const p = useAddress().searchParams
-  const [all, set] = useState<Entry[] | null>(null)
-  const [error, fail] = useState('')
+  const list = usePolled<{ dashboards: Entry[] }>('dashboards', { all_teams: 'true' }, 0)
+  const all = list.data?.dashboards
   const [deleted, showDeleted] = useState(false)
-  useEffect(() => {
-    session.server.ask('dashboards', { all_teams: 'true' }).then(answer => set((answer as { dashboards: Entry[] | null }).dashboards ?? []), (e: unknown) => {
-      session.judge(e)
-      fail(errorMessage(e))
-    })
-  }, [session.denied])
   useLayoutEffect(() => {
     document.title = 'Dashboards – Strandline'
   }, [])
@@ -54,7 +59,8 @@ export function List(): JSX.Element {
       {session.mayStore && <button onClick={() => beginNew(session.team, 'push')}>New dashboard</button>}
       {tag !== '' && <a class="tag" href={base + link('tag', '')} title="Clear the tag filter">{tag} ×</a>}
     </div>
-    {error !== '' && !session.denied && <p class="error" role="alert">{error}</p>}
+    {!session.denied && <PollStatus on={list} />}
+    <Unsaved />
     {all?.length === 0 && <p>No dashboards yet. Add a graph from <a href={`${base}graph`}>Explore</a>, or drop a YAML or Grafana JSON file here.</p>}
     {all && all.length > 0 && found.length === 0 && <p class="note">No dashboards match the search. <a href={`${base}dashboards`}>Show all {all.length}</a></p>}
     <ul class="dashboards">{found.map(e => <li key={`${e.source} ${e.id} ${e.team ?? ''}`}>
@@ -64,6 +70,6 @@ export function List(): JSX.Element {
       {e.description && <p class="note">{e.description}</p>}
       {e.error !== undefined && <p class="error">{e.error}</p>}
     </li>)}</ul>
-    {session.mayStore && <details onToggle={e => showDeleted(e.currentTarget.open)}><summary>Recently deleted</summary>{deleted && <Versions id="" team={session.team} current="" open={begin} />}</details>}
+    {session.mayStore && <details onToggle={e => showDeleted(e.currentTarget.open)}><summary>Recently deleted</summary>{deleted && <Versions id="" team={session.team} current="" open={draft => begin(draft, session.team)} />}</details>}
   </Page>
 }

@@ -1,5 +1,5 @@
 import { isSampled, sampledText, skipsSamples } from '../band'
-import { detailed, duration, gapsIn, seconds, short, type Unit } from '../format'
+import { detailed, duration, full, gapsIn, seconds, short, type Unit } from '../format'
 import { compare, type Frame, type Labels, type Row } from '../result'
 import { calculationTitles, nameOf, type Calculation, type Looks, type Mapping, type Override, type Panel } from './model'
 import { interpolate, type Scope } from './variables'
@@ -133,11 +133,18 @@ export function shown(v: number | string | null, looks: Looks, unit: Unit = look
   return { text: text ?? (typeof v === 'string' ? v : formatted(v, looks, unit, gap)), ...colour === undefined ? {} : { colour: paint(colour) } }
 }
 
+/** Formats a value for a table with about six significant digits. A value that has a larger unit, such as GB, is shown in that. */
+function cellText(v: number | null, unit: Unit, gap: number): string {
+  const stored = full(v, unit, gap)
+  const hasOtherUnit = detailed(v, unit, gap) !== stored
+  return v !== null && hasOtherUnit ? short(v, unit, undefined, Math.min(gap, Math.abs(v) * 1e-5)) : stored
+}
+
 const maxExtraDecimals = 6
 
 function formatted(v: number | null, looks: Looks, unit: Unit, gap: number): string {
   const { decimals, thresholds = [] } = looks
-  if (decimals === undefined) return gap === 0 ? detailed(v, unit, gapToLimits(v, looks)) : short(v, unit, undefined, Math.min(gap, gapToLimits(v, looks)))
+  if (decimals === undefined) return gap === 0 ? cellText(v, unit, gapToLimits(v, looks)) : short(v, unit, undefined, Math.min(gap, gapToLimits(v, looks)))
   for (let places = decimals; places <= decimals + maxExtraDecimals; places++) {
     const text = short(v, unit, places)
     if (!thresholds.some(({ value }) => value !== undefined && value !== v && short(value, unit, places) === text)) return text

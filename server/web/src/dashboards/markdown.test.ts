@@ -1,6 +1,7 @@
 import { isValidElement, type ComponentChildren } from 'preact'
 import { expect, test } from 'vitest'
 import { Markdown } from './markdown'
+import { markdownWith } from './variables'
 
 /** Writes elements as tag(content) or tag[attribute](content). */
 function outline(node: ComponentChildren): string {
@@ -42,4 +43,22 @@ test('deeply nested text is shown', () => {
 test('text that would take seconds to parse is shown as it is', () => {
   const text = '[a]('.repeat(8000)
   expect(shown(text)).toBe(`pre(${text})`)
+})
+
+test.each([
+  ['**$v** and `$v`', 'pkg.__init__', 'p(strong(pkg.__init__) and code(pkg.__init__))'],
+  ['$v', '[sign in](https://example.com)', 'p([sign in](https://example.com))'],
+  ['$v', 'https://example.com', 'p(https://example.com)'],
+  ['$v', 'a\n\n# b $base', 'p(a\n\n# b $base)'],
+  ['| ${v}x | $unknown |\n|---|---|', 'a|b', 'table(thead(tr(th(a|bx)th($unknown)))tbody())'],
+  ['```\n$v\n```', '```', 'pre(code(```))'],
+  ['[$v](https://example.com/?q=$v)', 'a b&c', 'p(a[https://example.com/?q=a%20b%26c](a b&c))'],
+  ['https://example.com/$v', 'a/b', 'p(a[https://example.com/a%2Fb](https://example.com/a/b))'],
+  ['[x](http://$v/metrics)', 'web-1:9100', 'p(a[http://web-1:9100/metrics](x))'],
+  ['[x]($v)', 'https://example.com', 'p(a[https%3A%2F%2Fexample.com](x))'],
+  ['[x]($base/$v)', 'a', 'p(a[https://wiki.example.com/a](x))'],
+  ['[x]($v:alert(1))', 'javascript', 'p(x)'],
+])('%s with the value %j', (template, value, want) => {
+  const scope = new Map([['v', { values: [value], shown: [value] }], ['base', { values: ['https://wiki.example.com'], shown: ['wiki'], authored: true }]])
+  expect(outline(Markdown(markdownWith(template, scope)))).toBe(`div(${want})`)
 })

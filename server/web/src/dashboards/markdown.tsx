@@ -9,6 +9,9 @@ export const safe = (url: string): boolean => /^(https?:|mailto:|[^:]*([/?#]|$))
 /** Returns the target of a link with a given URL. */
 export type Leads = (url: string) => string
 
+/** Returns the text to display for a part of the source. It is not parsed. */
+type Expand = (text: string) => string
+
 // The parser only produces a syntax tree. It becomes elements here, so no text is ever interpreted as HTML.
 const parser = commonMark.configure([Table, Autolink, { remove: ['HTMLBlock', 'Entity'] }])
 
@@ -37,7 +40,7 @@ class Renderer {
   /** The URLs of the link definitions, by normalized label. */
   private readonly definitions = new Map<string, SyntaxNode | null>()
 
-  constructor(private readonly text: string, private readonly leads: Leads, document: SyntaxNode) {
+  constructor(private readonly text: string, private readonly leads: Leads, private readonly expand: Expand, document: SyntaxNode) {
     for (const definition of document.getChildren('LinkReference')) {
       const label = normalized(this.source(definition.getChild('LinkLabel') ?? definition))
       if (!this.definitions.has(label)) this.definitions.set(label, definition.getChild('URL'))
@@ -52,14 +55,18 @@ class Renderer {
     return this.text.slice(from, to)
   }
 
+  private shown(range: { from: number, to: number }): string {
+    return this.expand(this.source(range))
+  }
+
   /** Renders the text and the children of a node, or of a part of it. */
   private inline(node: SyntaxNode, { from, to }: { from: number, to: number } = node): ComponentChildren[] {
     const content: ComponentChildren[] = []
     for (const child of childrenOf(node).filter(child => child.from >= from && child.to <= to)) {
-      content.push(this.source({ from, to: child.from }), this.element(child))
+      content.push(this.shown({ from, to: child.from }), this.element(child))
       from = child.to
     }
-    return [...content, this.source({ from, to })]
+    return [...content, this.shown({ from, to })]
   }
 
   private element(node: SyntaxNode): ComponentChildren {
@@ -78,22 +85,22 @@ class Renderer {
           <tbody>{node.getChildren('TableRow').map(row => this.row(row))}</tbody></table>
       case 'FencedCode':
       case 'CodeBlock':
-        return <pre tabIndex={0}><code>{node.getChildren('CodeText').map(part => this.source(part))}</code></pre>
+        return <pre tabIndex={0}><code>{node.getChildren('CodeText').map(part => this.shown(part))}</code></pre>
       case 'InlineCode':
-        return <code>{this.code(node)}</code>
+        return <code>{this.expand(this.code(node))}</code>
       case 'Link':
       case 'Image': // The Content-Security-Policy forbids images from other sites.
         return this.link(node)
       case 'LinkReference': // Only a top-level one defines a link.
-        return node.parent?.type.isTop ? null : <p>{this.source(node)}</p>
+        return node.parent?.type.isTop ? null : <p>{this.shown(node)}</p>
       case 'Autolink':
         return this.blocks(node)
       case 'URL':
-        return /^https?:/.test(this.source(node)) ? <a href={this.source(node)}>{this.source(node)}</a> : this.source(node)
+        return /^https?:/.test(this.source(node)) ? <a href={this.leads(this.source(node))}>{this.shown(node)}</a> : this.shown(node)
       case 'HTMLTag':
       case 'Comment':
       case 'ProcessingInstruction':
-        return this.source(node)
+        return this.shown(node)
       case 'Escape':
         return this.source(node).slice(1)
       default: // markup, such as the asterisks of emphasis
@@ -103,7 +110,7 @@ class Renderer {
 
   /** The page and the panel have the first two levels of headings. */
   private heading(node: SyntaxNode): JSX.Element {
-    const title = this.source(node).split('\n')[0] ?? ''
+    const title = this.shown(node).split('\n')[0] ?? ''
     return h(/[12]$/.test(node.name) ? 'h3' : 'h4', { id: anchor(title) }, this.inline(node))
   }
 
@@ -123,30 +130,31 @@ class Renderer {
 
   private link(node: SyntaxNode): ComponentChildren {
     const [open, close, parenthesis] = node.getChildren('LinkMark')
-    if (!open || !close) return this.source(node)
+    if (!open || !close) return this.shown(node)
     const reference = node.getChild('LinkLabel')
     const key = reference && this.source(reference) !== '[]' ? reference : { from: open.to - 1, to: close.to }
     const target = parenthesis ? parenthesis.nextSibling : this.definitions.get(normalized(this.source(key)))
-    if (target?.name !== 'URL') return this.source(node) // only brackets, as in rate(x[5m])
+    if (target?.name !== 'URL') return this.shown(node) // only brackets, as in rate(x[5m])
     const url = this.source(target).replace(/^<|>$/g, '')
-    const label = open.to === close.from ? url : this.inline(node, { from: open.to, to: close.from })
-    return safe(url) ? <a href={this.leads(url)}>{label}</a> : label
+    const label = open.to === close.from ? this.expand(url) : this.inline(node, { from: open.to, to: close.from })
+    const href = this.leads(url)
+    return safe(href) ? <a href={href}>{label}</a> : label
   }
 }
 
 /** Returns null if the text is too complex or nested too deeply. */
-function render(source: string, leads: Leads): ComponentChildren[] | null {
+function render(source: string, leads: Leads, expand: Expand): ComponentChildren[] | null {
   if (isTooComplex(source)) return null
   try {
     const document = parser.parse(source).topNode
-    return new Renderer(source, leads, document).blocks(document)
+    return new Renderer(source, leads, expand, document).blocks(document)
   } catch {
     return null
   }
 }
 
 /** Renders CommonMark with tables. HTML tags are shown as text. */
-export function Markdown({ text, leads = url => url }: { text: string, leads?: Leads }): JSX.Element {
+export function Markdown({ text, leads = url => url, expand = part => part }: { text: string, leads?: Leads, expand?: Expand }): JSX.Element {
   const source = text.replaceAll('\r', '')
-  return <div class="markdown">{render(source, leads) ?? <pre tabIndex={0}>{text}</pre>}</div>
+  return <div class="markdown">{render(source, leads, expand) ?? <pre tabIndex={0}>{expand(text)}</pre>}</div>
 }

@@ -137,5 +137,12 @@ export interface Read { id: string, source: Source, version: string, team?: stri
 /** What became of a file that was opened. */
 export interface Taken { id: string, dashboard: Dashboard, notes?: { panel?: string, text: string }[] }
 
-/** The name of a query in overrides and tables: A, B, ... where it has none. */
-export const nameOf = (q: Query, i: number): string => q.name ?? (i < 26 ? '' : String.fromCharCode(64 + Math.floor(i / 26))) + String.fromCharCode(65 + i % 26)
+/** Returns the default name of the query at an index: A to Z, then AA and so on. */
+export const letterOf = (i: number): string => (i < 26 ? '' : String.fromCharCode(64 + Math.floor(i / 26))) + String.fromCharCode(65 + i % 26)
+
+/** Returns the name by which overrides refer to a query. */
+export const nameOf = (q: Query, i: number): string => q.name ?? letterOf(i)
+
+/** Returns the name of the table column of one of a panel's queries. */
+export const columnOf = (all: Query[], q: Query, i: number): string =>
+  q.name === undefined && !q.hidden && all.filter(other => !other.hidden).length === 1 ? 'Value' : nameOf(q, i)

@@ -42,11 +42,22 @@ const arc = (from: number, to: number, r: number): string => {
   return `M${at(from)}A${r} ${r} 0 ${(to - from) * 1.5 > 1 ? 1 : 0} 1 ${at(to)}`
 }
 
-/** One arc a series, between the ends that the panel gives. */
-export function Gauges({ panel, lines }: Props): JSX.Element {
+const minGaugeSize = 110 // pixels for a readable arc with its name
+const panelPadding = 36 // pixels of a panel that its content cannot use, in each direction
+
+/** One arc per series. If the panel is too small for all of them, it has one bar per series on the same scale. Sizes are in pixels. */
+export function Gauges({ panel, lines, width, height }: Props & { width: number, height: number }): JSX.Element {
   const readings = readingsOf(panel, lines)
   const values = readings.flatMap(r => r.value ?? []).filter(Number.isFinite)
-  return <div class="numbers gauges" tabIndex={lines.length === 1 ? -1 : 0}>{readings.map(({ line: l, value: v, text, colour = '--series-0' }) => {
+
+  const fitting = (pixels: number): number => Math.floor((pixels - panelPadding) / minGaugeSize)
+  const rows = Math.ceil(lines.length / Math.max(1, fitting(width)))
+  if (lines.length > 1 && rows > fitting(height)) return <Bars panel={{ ...panel, sortBy: 'query' }} lines={lines.map(line => {
+    const [min, max] = gaugeRange(line, values)
+    return { ...line, show: { ...line.show, min, max } }
+  })} />
+
+  return <div class="numbers gauges" style={{ '--columns': String(Math.ceil(lines.length / rows)) }}>{readings.map(({ line: l, value: v, text, colour = '--series-0' }) => {
     const [from, to] = gaugeRange(l, values)
     const levels = (l.show.thresholds ?? []).map(t => ({ at: share(t.value ?? from, from, to), colour: paint(t.color) }))
     return <div key={l.id} class="one gauge">

@@ -1,4 +1,4 @@
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useContext, useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { ActionStatus, useAction } from '../action'
 import { base, go, useAddress } from '../address'
@@ -10,6 +10,7 @@ import { envelope, limit, rankings, type Ranking } from '../limit'
 import { emptyNotice, warningsOf, type Pane, type Queries } from '../queries'
 import type { Frame } from '../result'
 import { useSession } from '../session'
+import { putSpan, type Span } from '../span'
 import { unitOfBuckets } from '../suggest'
 import { Values } from '../tables'
 import { linkTo, parseView } from '../view'
@@ -19,19 +20,21 @@ import { Links } from './links'
 import { linesOf, samplingNotices, shown, showsOnlyLast } from './looks'
 import { Markdown } from './markdown'
 import { Menu } from './menu'
-import { add, arrange } from './drafts'
+import { arrange, duplicate } from './drafts'
+import { focusInvalidField } from './fields'
 import { Grips } from './grips'
 import { nameOf, type Panel, type Row, type Variable } from './model'
 import { Bars, Gauges, Numbers } from './numbers'
 import { inQueryOrder } from './order'
 import { PanelForm } from './panelform'
-import type { Place } from './place'
+import { lineHeight, type Place } from './place'
 import { useRegexes } from './replacer'
 import { isInstant, useResults } from './results'
 import type { Board } from './scrape'
+import { putSelection, SelectionOf } from './selection'
 import { TablePanel } from './tablepanel'
 import { Timeline } from './timeline'
-import { queryOf, interpolate, type Scope } from './variables'
+import { queryOf, interpolate, markdownWith, type Scope } from './variables'
 
 interface Props {
   panel: Panel
@@ -78,7 +81,8 @@ export function PanelView(props: Props): JSX.Element {
   const { panel, place, board, id, table, full, link, edit } = props
   const [section, near] = useNear()
   const active = near || full // The editor shows errors even if the panel is off the screen.
-  const pixels = Math.floor((innerWidth < 640 ? innerWidth : innerWidth * place.width / 24) / 100) * 100
+  const width = innerWidth < 640 ? innerWidth : innerWidth * place.width / 24
+  const pixels = Math.floor(width / 100) * 100
   const { queries, scope, span } = useResults(panel, board, pixels, active)
   const { panel: displayed, errors } = useRegexes(panel)
   const title = interpolate(panel.title ?? '', scope)
@@ -99,24 +103,27 @@ export function PanelView(props: Props): JSX.Element {
       <h3 title={title}>{title}</h3>
       {(panel.from ?? panel.range) && board.span.end === null && <span class="name">{panel.from ? `Since ${panel.from}` : `Last ${panel.range ?? ''}`}</span>}
       {panel.links && <span class="links"><Links links={panel.links} scope={scope} /></span>}
-      <span class="acts">{panel.description && <Menu label={`About ${name}`} text={<i class="about">i</i>} stays>{() => <Markdown text={interpolate(panel.description ?? '', scope)} />}</Menu>}
+      <span class="acts">{panel.description && <Menu label={`About ${name}`} text={<i class="about">i</i>} stays>{() => <Markdown {...markdownWith(panel.description ?? '', scope)} />}</Menu>}
       <Menu label={`Menu for ${name}`} text="⋯">{() => <>
         {panel.type !== 'text' && <a href={base + explore()}>Open in Explore</a>}
         {panel.type !== 'text' && panel.type !== 'table' && <a href={base + link({ table: !table })}>{table ? 'Show visualization' : 'Show as table'}</a>}
         {panel.type !== 'text' && <button disabled={queries.frame.rows.length === 0} onClick={() => exporting.run(download)}>Download CSV</button>}
-        <a href={base + link({ full: !full })}>{full ? 'Back to all panels' : 'View full width'}</a>
-        <Copy url={location.origin + base + link({ full: true })} />
+        <a href={base + link({ full: !full })} onClick={e => focusInvalidField() !== null && e.preventDefault()}>{full ? 'Back to all panels' : 'View full width'}</a>
+        <Copy address={link({ full: true })} span={board.span} />
         {edit && <>
           {!full && <a href={base + link({ full: true })}>Edit</a>}
-          <button onClick={() => edit((r, at) => copyOf(r, at))}>Duplicate</button>
-          <button class="danger" onClick={() => edit((r, at) => r.panels?.splice(at, 1))}>Delete panel</button>
+          <button onClick={() => edit(duplicate)}>Duplicate</button>
+          <button class="danger" onClick={() => {
+            edit((r, at) => r.panels?.splice(at, 1))
+            if (full) go(link({ full: false }), 'replace') // the next panel has taken its ID
+          }}>Delete panel</button>
         </>}
       </>}</Menu></span>
     </header>
     {exporting.running !== null && <p class="note" role="status">Preparing the CSV file…</p>}
     <ActionStatus of={exporting} />
     {errors.map(e => <p key={e} class="error" role="alert">{e}</p>)}
-    {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : active && <Body {...props} panel={displayed} queries={queries} scope={scope} name={name} narrow={pixels < minWidthForSideLegend} />}
+    {panel.type === 'text' ? <Markdown {...markdownWith(panel.text ?? '', scope)} /> : active && <Body {...props} panel={displayed} queries={queries} scope={scope} name={name} width={width} />}
     {edit && !full && <Grips name={name} arrange={by => edit((r, at) => arrange(r, at, by))} />}
   </section>
   if (!edit || !full) return picture
@@ -132,15 +139,15 @@ function cellsOf(panel: Panel, frame: Frame, scope: Scope): Cell[][] {
   return [columns.map(c => c.name), ...lines.map(l => columns.map(c => l.cells.get(c.key) ?? null))]
 }
 
-/** Puts a copy of a panel behind it. */
-function copyOf(r: Row, at: number): void {
-  const panel = r.panels?.[at]
-  if (panel) add({ title: '', rows: [r] }, panel)
-}
-
 const newestOf = (queries: Queries): { newest: number } => ({ newest: Math.max(0, ...queries.panes.map(p => Math.max(p.result.newest, p.result.latest ?? 0))) })
 
-function Copy({ url }: { url: string }): JSX.Element {
+/** Copies the link to a panel, with the current time range and variables. */
+function Copy({ address, span }: { address: string, span: Span }): JSX.Element {
+  const target = new URL(location.origin + base + address)
+  putSpan(target.searchParams, span)
+  putSelection(target.searchParams, useContext(SelectionOf))
+  const url = target.href
+
   const [state, set] = useState('Copy link')
   if (!isSecureContext) return <a href={url}>Link to this panel</a> // the clipboard API requires HTTPS
   return <button onClick={e => {
@@ -153,7 +160,7 @@ function Copy({ url }: { url: string }): JSX.Element {
 const seriesLimits: Partial<Record<Panel['type'], number>> = { bar: 1000, table: Infinity, heatmap: Infinity }
 
 /** The content of a panel: its visualization, its values, or the reason why there is no data. */
-function Body({ panel, id, board, table, zoom, back, queries, scope, name, narrow }: Props & { queries: Queries, scope: Scope, name: string, narrow: boolean }): JSX.Element {
+function Body({ panel, id, board, table, zoom, back, queries, scope, name, place, width }: Props & { queries: Queries, scope: Scope, name: string, width: number }): JSX.Element {
   const { frame, old, panes } = queries
   const address = useAddress().searchParams
   const ranking = rankings.find(r => r === address.get(`rank-${id}`)) ?? 'highest'
@@ -178,11 +185,11 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name, narro
     {drawn < all.length && <RankingNotice drawn={drawn} total={all.length} ranking={ranking} choose={to => go(`dashboards?${new URLSearchParams([...[...address].filter(([key]) => key !== `rank-${id}`), [`rank-${id}`, to]]).toString()}`)} />}
     <StaleNotice lines={lines} end={frame.end} times={frame.times} live={board.span.end === null} />
     {table && panel.type !== 'table' ? <Values frame={frame} rows={lines} queries={(panel.queries ?? []).map(q => q.legend ?? name)} old={old} />
-    : panel.type === 'graph' ? <Lines {...common} id={id} panel={panel} lines={lines} scope={scope} narrow={narrow} />
+    : panel.type === 'graph' ? <Lines {...common} id={id} panel={panel} lines={lines} scope={scope} narrow={width < minWidthForSideLegend} />
     : panel.type === 'heatmap' ? <div class="plot"><Heatmap {...common} unit={panel.unit ?? unitOfBuckets(panel.queries?.[0]?.expr ?? '')} point={() => undefined} /></div>
     : <div class={dim}>
       {panel.type === 'number' ? <Numbers panel={panel} lines={lines} />
-      : panel.type === 'gauge' ? <Gauges panel={panel} lines={lines} />
+      : panel.type === 'gauge' ? <Gauges panel={panel} lines={lines} width={width} height={place.height * lineHeight} />
       : panel.type === 'timeline' ? <Timeline frame={frame} lines={lines} zoom={zoom} />
       : panel.type === 'bar' ? <Bars panel={panel} lines={lines} />
       : <TablePanel panel={panel} frame={frame} scope={scope} />}

@@ -5,9 +5,10 @@ import { serverNow } from '../clock'
 import { Editor } from '../editor'
 import { Links, Mappings, Overrides, Thresholds, Transformations } from './details'
 import { placeholderQuery, put, putRange } from './drafts'
-import { Check, Field, NumberField, Pick, ValueUnit } from './fields'
+import { Check, checkDuration, checkRange, Field, IntegerField, NumberField, Pick, TextArea, ValueUnit } from './fields'
 import { calculations, calculationTitles, kinds, nameOf, type Panel, type Query, type Variable } from './model'
-import { sizeOf } from './place'
+import { columns, sizeOf } from './place'
+import { changeQueries } from './references'
 
 const units = ['bytes', 'bytes/s', 'decimal bytes', 'bits/s', 'seconds', 'milliseconds', 'ratio', 'percent', 'number', 'integer', 'none', 'date', 'requests/s']
 const legendValues = ['min', 'avg', 'max', 'last', 'sum'] as const
@@ -36,13 +37,13 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
     <div class="edit source">
       {hasData ? <>
         <h2>Queries</h2>
-        <Queries queries={panel.queries ?? []} errors={errors} change={f => change(p => f(p.queries ??= []))} />
+        <Queries queries={panel.queries ?? []} errors={errors} change={f => change(p => changeQueries(p, f))} />
         <Section name="Query options" open={(panel.minStep ?? panel.maxPoints ?? panel.range ?? panel.from) !== undefined}>
-          <Field label="Min interval" placeholder="Automatic, or such as 1m" value={panel.minStep} set={set('minStep')} />
-          <NumberField label="Max data points" integer placeholder="Panel width" value={panel.maxPoints} set={set('maxPoints')} />
-          <Field label="Relative time" placeholder="Dashboard range, 24h or now/d" value={panel.from ?? panel.range} set={text => change(p => putRange(p, text))} />
+          <Field label="Min interval" placeholder="Automatic, or such as 1m" value={panel.minStep} check={text => variables.some(v => text === `$${v.name}`) ? '' : checkDuration(text)} set={set('minStep')} />
+          <IntegerField label="Max data points" min={1} max={2000} placeholder="Panel width" value={panel.maxPoints} set={set('maxPoints')} />
+          <Field label="Relative time" placeholder="Dashboard range, 24h or now/d" value={panel.from ?? panel.range} check={checkRange} set={text => change(p => putRange(p, text))} />
         </Section>
-      </> : <label><span class="what">Text (Markdown)</span><textarea rows={8} value={panel.text ?? ''} onChange={e => set('text')(e.currentTarget.value)} /></label>}
+      </> : <TextArea label="Text (Markdown)" value={panel.text} set={set('text')} />}
     </div>
     <ValueUnit value={panel.unit ?? thresholdUnit(panel.queries?.[0]?.expr ?? '')}><div class="options">
       <Section name="Panel" open>
@@ -52,7 +53,7 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
       </Section>
       {hasData && <Section name="Values" open>
         <Field label="Unit" value={panel.unit} list={units} placeholder="Automatic" set={set('unit')} />
-        <NumberField label="Decimals" integer placeholder="Automatic" value={panel.decimals} set={set('decimals')} />
+        <IntegerField label="Decimals" min={0} max={15} placeholder="Automatic" value={panel.decimals} set={set('decimals')} />
         <NumberField label="Min" placeholder="Automatic" value={panel.min} set={set('min')} />
         <NumberField label="Max" placeholder="Automatic" value={panel.max} set={set('max')} />
       </Section>}
@@ -65,8 +66,11 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
       {panel.type === 'table' && <ListSection name="Transformations" items={panel.transformations}><Transformations panel={panel} change={change} /></ListSection>}
       <ListSection name="Links" items={panel.links}><Links of={panel} change={change} /></ListSection>
       <Section name="Size and repetition" open={panel.repeat !== undefined}>
-        <NumberField label="Width" integer value={width} set={set('width')} />
-        <NumberField label="Height" integer value={height} set={set('height')} />
+        <IntegerField label="Width" min={1} max={columns} value={width} set={n => change(p => {
+          put(p, 'width', n)
+          if (p.left !== undefined) p.left = Math.min(p.left, columns - sizeOf(p)[0])
+        })} />
+        <IntegerField label="Height" min={1} max={200} value={height} set={set('height')} />
         {variables.length > 0 && <Pick label="Repeat by" value={panel.repeat} none="None" of={variables.map(v => v.name)} set={name => change(p => {
           put(p, 'repeat', name)
           delete p.left
@@ -121,11 +125,11 @@ function ListSection({ name, items = [], children }: { name: string, items: unkn
   return <Section name={items.length > 0 ? `${name} (${items.length})` : name} open={items.length > 0}><div class="edit long">{children}</div></Section>
 }
 
-/** Makes a panel one of another kind: a text has no queries, and the others have no text. */
+/** Changes the type of a panel. A text panel has no queries, and the others have no text. */
 function kind(p: Panel, type: Panel['type']): void {
   p.type = type
   if (type !== 'text') delete p.text
-  else delete p.queries
+  else changeQueries(p, all => all.splice(0))
   if (type !== 'table') delete p.transformations
   if (type !== 'text') p.queries ??= [{ expr: placeholderQuery }]
 }
@@ -135,9 +139,10 @@ function Queries({ queries, errors, change }: { queries: Query[], errors: string
   return <>
     {queries.map((q, i) => <div class="query" key={i}>
       <b aria-hidden="true">{nameOf(q, i)}</b>
-      <Editor label={nameOf(q, i)} text={q.expr} error={errors[i] ?? ''} span={lastHour} focus={q.expr === placeholderQuery} runOnBlur run={text => text.trim() !== '' && text !== q.expr && one(i, x => x.expr = text)} />
+      <Editor label={nameOf(q, i)} text={q.expr} error={errors[i] ?? ''} span={lastHour} focus={q.expr === placeholderQuery} runOnBlur run={text => text !== q.expr && one(i, x => x.expr = text)} />
       <Field label="Legend" size={16} placeholder="{{label}}" value={q.legend} set={text => one(i, x => put(x, 'legend', text))} />
       {queries.length > 1 && <button type="button" class="quiet" aria-label={`Remove query ${nameOf(q, i)}`} onClick={() => change(all => all.splice(i, 1))}>×</button>}
+      {q.expr.trim() === '' && <p class="error" role="alert">Enter a query{queries.length > 1 && ', or remove this one'}.</p>}
       {errors[i] && <p class="error" role="alert">{errors[i]}</p>}
     </div>)}
     <div class="fields"><button type="button" onClick={() => change(all => all.push({ expr: placeholderQuery }))}>Add query</button>

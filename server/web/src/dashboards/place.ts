@@ -2,6 +2,9 @@ import type { Kind, Panel } from './model'
 
 export const columns = 24
 
+/** The pixels from one line of the grid to the next. */
+export const lineHeight = 38
+
 /** Where a panel stands in its row: columns and lines, from 0. */
 export interface Place { left: number, top: number, width: number, height: number }
 

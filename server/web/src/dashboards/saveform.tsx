@@ -1,11 +1,13 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { ActionButton, ActionStatus, submitTo, useAction } from '../action'
+import { go } from '../address'
 import { duration } from '../format'
-import { errorMessage } from '../server'
+import { PollStatus, usePolled } from '../polled'
 import { useSession } from '../session'
 import type { View } from '../view'
-import { add, draftOf, idOf, type Draft } from './drafts'
-import { begin } from './editbar'
+import { draftAddress } from './begin'
+import { add, draftOf, edited, keep, newId, type Draft } from './drafts'
 import type { Entry, Panel, Read } from './model'
 
 export interface SaveProps { view: View, done: () => void }
@@ -22,34 +24,37 @@ function panelOf(view: View, title: string): Panel {
 /** Prompts for a panel title and a dashboard, then opens that dashboard with the new panel as an unsaved change. */
 export function SaveForm({ view, done }: SaveProps): JSX.Element {
   const session = useSession()
-  const [all, set] = useState<Entry[]>([])
+  const list = usePolled<{ dashboards: Entry[] }>('dashboards', {}, 0)
+  const all = list.data?.dashboards.filter(e => e.source !== 'file' && e.error === undefined) ?? []
   const [into, choose] = useState('')
   const [title, name] = useState(view.queries.find(q => q.trim() !== '') ?? '')
-  const [error, fail] = useState('')
+  const action = useAction()
   const first = useRef<HTMLInputElement>(null)
-  useEffect(() => {
-    first.current?.select()
-    session.server.ask('dashboards').then(r => set((r as { dashboards: Entry[] }).dashboards.filter(e => e.source !== 'file' && e.error === undefined)), (e: unknown) => fail(errorMessage(e)))
-  }, [])
-  const submit = async (): Promise<void> => {
-    let draft: Draft = { id: `${idOf(title)}-${Date.now().toString(36)}`, team: session.team, version: '', dashboard: { title, ...view.from ? { from: view.from.text } : { range: duration(view.range) } } }
-    if (into !== '') {
-      const { id, source, version, dashboard } = await session.server.ask(`dashboards/${encodeURIComponent(into)}`) as Read
-      draft = draftOf(into, session.team) ?? { id, team: session.team, version: source === 'stored' ? version : '', dashboard }
-    }
-    add(draft.dashboard, panelOf(view, title))
-    begin(draft)
+  useEffect(() => first.current?.select(), [])
+
+  const { team } = session
+  const target = async (): Promise<Draft> => {
+    if (into === '') return { id: newId(title), team, version: '', dashboard: { title, ...view.from ? { from: view.from.text } : { range: duration(view.range) } } }
+    const { id, source, version, dashboard } = await session.server.ask(`dashboards/${encodeURIComponent(into)}`) as Read
+    const draft = draftOf(into, team)
+    return draft && !draft.untouched ? draft : { id, team, version: source === 'stored' ? version : '', dashboard }
   }
-  return <form class="subscribe" aria-label="Add to dashboard" style={{ flex: '1 0 100%', order: 1 }} onKeyDown={e => e.key === 'Escape' && done()} onSubmit={e => {
-    e.preventDefault()
-    submit().catch((x: unknown) => fail(errorMessage(x)))
-  }}>
+  const submit = async (): Promise<void> => {
+    let reveal = ''
+    const draft = edited(await target(), d => reveal = add(d.dashboard, panelOf(view, title)))
+    const id = into || draft.id
+    keep(id, team, draft)
+    go(draftAddress(id, team, team, { reveal }))
+  }
+
+  return <form class="subscribe" aria-label="Add to dashboard" style={{ flex: '1 0 100%', order: 1 }} onKeyDown={e => e.key === 'Escape' && done()} onSubmit={submitTo(action, submit)}>
     <label>Panel title <input ref={first} size={32} required value={title} onInput={e => name(e.currentTarget.value)} /></label>
     <label>Dashboard <select value={into} onChange={e => choose(e.currentTarget.value)}>
       <option value="">New dashboard</option>
       {all.map(e => <option key={e.id} value={e.id}>{e.title}</option>)}
     </select></label>
-    <button>Add</button> <button type="button" class="quiet" onClick={done}>Cancel</button>
-    {error !== '' && <p class="error long" role="alert">{error}</p>}
+    <ActionButton action={action}>Add</ActionButton> <button type="button" class="quiet" onClick={done}>Cancel</button>
+    <PollStatus on={list} />
+    <ActionStatus of={action} />
   </form>
 }

@@ -1,21 +1,36 @@
 import type { JSX } from 'preact'
-import { list, put, putRange } from './drafts'
-import { Check, Field, Pick } from './fields'
+import { go } from '../address'
+import { list, listText, put, putRange } from './drafts'
+import { Check, checkDuration, checkRange, Field, Pick } from './fields'
 import { colours, type Annotation, type Dashboard, type Variable } from './model'
+import { removeVariable, renameVariable } from './references'
 
 interface Props { dashboard: Dashboard, change: (f: (d: Dashboard) => void) => void }
 
 /** The editor for the settings and variables of a dashboard. */
 export function Settings({ dashboard, change }: Props): JSX.Element {
   const set = (name: 'description' | 'interval') => (text: string): void => change(d => put(d, name, text))
+  const checkName = (name: string): string => {
+    if (!/^_?[A-Za-z0-9]\w*$/.test(name)) return 'Use letters, digits and _, and do not start with __.'
+    return dashboard.variables?.some(v => v.name === name) ? 'Another variable has this name.' : ''
+  }
+  const rename = (from: string, to: string): void => {
+    change(d => renameVariable(d, from, to))
+
+    // The variable keeps its selection.
+    const params = [...new URLSearchParams(location.search)].map(([name, value]) => [name === `var-${from}` ? `var-${to}` : name, value])
+    go(`dashboards?${new URLSearchParams(params).toString()}`, 'replace')
+  }
+
   return <form class="edit" aria-label="Dashboard" onSubmit={e => e.preventDefault()}>
     <div class="fields">
-      <Field label="Tags" placeholder="a, b" value={dashboard.tags?.join(', ')} set={text => change(d => put(d, 'tags', list(text)))} />
-      <Field label="Default time range" size={10} placeholder="1h, or now/d" value={dashboard.from ?? dashboard.range} set={text => change(d => putRange(d, text))} />
-      <Field label="Scrape interval" size={5} placeholder="Auto" value={dashboard.interval} set={set('interval')} />
+      <Field label="Tags" placeholder="a, b" value={listText(dashboard.tags)} set={text => change(d => put(d, 'tags', list(text)))} />
+      <Field label="Default time range" size={10} placeholder="1h, or now/d" value={dashboard.from ?? dashboard.range} check={checkRange} set={text => change(d => putRange(d, text))} />
+      <Field label="Scrape interval" size={5} placeholder="Auto" value={dashboard.interval} check={checkDuration} set={set('interval')} />
       <Field label="Description" size={48} value={dashboard.description} set={set('description')} />
     </div>
-    {(dashboard.variables ?? []).map((v, i) => <VariableForm key={i} variable={v} change={f => change(d => d.variables?.[i] && f(d.variables[i]))} remove={() => change(d => put(d, 'variables', d.variables?.filter((_, k) => k !== i)))} />)}
+    {(dashboard.variables ?? []).map((v, i) => <VariableForm key={i} variable={v} change={f => change(d => d.variables?.[i] && f(d.variables[i]))}
+      checkName={checkName} rename={to => rename(v.name, to)} remove={() => change(d => removeVariable(d, v.name))} />)}
     <button type="button" onClick={() => change(d => (d.variables ??= []).push({ name: unusedName('instance', d.variables), label: 'instance', match: 'up' }))}>Add variable</button>
     {(dashboard.annotations ?? []).map((a, i) => <AnnotationForm key={i} annotation={a} change={f => change(d => d.annotations?.[i] && f(d.annotations[i]))} remove={() => change(d => put(d, 'annotations', d.annotations?.filter((_, k) => k !== i)))} />)}
     <button type="button" onClick={() => change(d => (d.annotations ??= []).push({ name: unusedName('Alerts', d.annotations), alerts: true }))}>Add annotation</button>
@@ -54,9 +69,17 @@ function AnnotationForm({ annotation: a, change, remove }: { annotation: Annotat
   </div>
 }
 
-function VariableForm({ variable: v, change, remove }: { variable: Variable, change: (f: (v: Variable) => void) => void, remove: () => void }): JSX.Element {
+interface VariableProps {
+  variable: Variable
+  change: (f: (v: Variable) => void) => void
+  checkName: (name: string) => string
+  rename: (to: string) => void
+  remove: () => void
+}
+
+function VariableForm({ variable: v, change, checkName, rename, remove }: VariableProps): JSX.Element {
   const source = sourceOf(v)
-  const text = (name: 'name' | 'title' | 'label' | 'match' | 'query' | 'regex' | 'grafanaRegex' | 'allValue') => (value: string): void => change(x => put(x, name, value))
+  const text = (name: 'title' | 'label' | 'match' | 'query' | 'regex' | 'grafanaRegex' | 'allValue') => (value: string): void => change(x => put(x, name, value))
   const setSource = (to: typeof source): void => change(x => {
     for (const k of ['query', 'label', 'match', 'values', 'intervals', 'constant', 'textbox', 'filters', 'regex', 'grafanaRegex', 'sort', 'default'] as const) put(x, k, undefined)
     if (to === 'query') x.query = 'up'
@@ -69,7 +92,7 @@ function VariableForm({ variable: v, change, remove }: { variable: Variable, cha
     if (to === 'text box' || to === 'ad hoc filters') for (const k of ['multi', 'all', 'allValue'] as const) put(x, k, undefined)
   })
   return <div class="fields variable">
-    <Field label="Variable name" size={10} value={v.name} set={text('name')} />
+    <Field label="Variable name" size={10} value={v.name} check={checkName} set={rename} />
     <Field label="Display name" size={10} placeholder={v.name} value={v.title} set={text('title')} />
     <Pick label="Type" value={source} of={sources} set={to => to !== '' && setSource(to)} />
     {source === 'query' && <Field label="Query" size={24} value={v.query} set={text('query')} />}
@@ -78,8 +101,8 @@ function VariableForm({ variable: v, change, remove }: { variable: Variable, cha
     {(source === 'query' || source === 'label values') && (v.regex ? <Field label="Regex" size={24} value={v.regex} set={text('regex')} />
       : <Field label="Regex (Grafana syntax)" size={24} placeholder="/(.*):9100/" value={v.grafanaRegex} set={text('grafanaRegex')} />)}
     {(source === 'query' || source === 'label values') && <Pick label="Sort" value={v.sort} none="ascending" of={['descending', 'query'] as const} set={to => change(x => put(x, 'sort', to || undefined))} />}
-    {source === 'custom' && <Field label="Values" size={24} value={v.values?.join(', ')} set={x => change(y => y.values = list(x))} />}
-    {source === 'interval' && <Field label="Intervals" size={24} value={v.intervals?.join(', ')} set={x => change(y => y.intervals = list(x))} />}
+    {source === 'custom' && <Field label="Values" size={24} value={listText(v.values)} set={x => change(y => y.values = list(x))} />}
+    {source === 'interval' && <Field label="Intervals" size={24} value={listText(v.intervals)} set={x => change(y => y.intervals = list(x))} />}
     {source === 'text box' && <Field label="Default value" value={v.textbox} set={x => change(y => y.textbox = x)} />}
     {source === 'constant' ? <Field label="Value" value={v.constant} set={x => change(y => y.constant = x)} /> : source !== 'text box' && source !== 'ad hoc filters' && <>
       <Check label="Multi-value" value={v.multi} set={on => change(x => put(x, 'multi', on || undefined))} />

@@ -13,6 +13,7 @@ export interface Value {
   origin?: Origin // set if the values are all values of a label
   truncated?: boolean // All has more values than are listed
   filters?: boolean // the values are ad hoc filters
+  authored?: boolean // the values are written in the dashboard, so they come neither from data nor from a crafted link
 }
 
 export type Scope = ReadonlyMap<string, Value>
@@ -86,13 +87,37 @@ export const fillRegex = (regex: string, scope: Scope): string =>
     return format === 'raw' || format === 'pipe' ? value.pattern ?? value.values.join('|') : inside(value, true, true).replace(/^\//, '\\/')
   })
 
-/** Puts values into a URL. */
+/** Substitutes variables in a URL. Values are encoded, except for the port of a host, and a base URL that the dashboard defines. */
 export const address = (url: string, scope: Scope): string =>
-  url.replace(everywhere, (whole, braced?: string, bare?: string) => {
+  url.replace(everywhere, (whole, braced: string | undefined, bare: string | undefined, offset: number) => {
     const value = scope.get(braced ?? bare ?? '')
     if (!value) return whole
-    return (value.pattern === undefined ? value.values : [everything]).map(encodeURIComponent).join(',')
+    if (offset === 0 && value.authored) return value.values.join(',')
+
+    const encoded = (value.pattern === undefined ? value.values : [everything]).map(encodeURIComponent).join(',')
+    const isHost = /^https?:\/\/[^/?#]*$/.test(url.slice(0, offset))
+    return isHost ? encoded.replace(/%3A(?=\d+$)/, ':') : encoded
   })
+
+/**
+ * Replaces the variables of a Markdown text by plain words, and returns the functions that substitute those after parsing. A value
+ * therefore never becomes markup.
+ */
+export function markdownWith(template: string, scope: Scope): { text: string, expand: (text: string) => string, leads: (url: string) => string } {
+  const references: string[] = []
+  const text = template.replace(everywhere, (whole, braced?: string, bare?: string) => {
+    if (!scope.has(braced ?? bare ?? '')) return whole
+    if (!references.includes(whole)) references.push(whole)
+    return `strandlinevariable${references.indexOf(whole)}x`
+  })
+
+  const restore = (part: string): string => part.replace(/strandlinevariable(\d+)x/g, (word, index: string) => references[Number(index)] ?? word)
+  return { text, expand: part => interpolate(restore(part), scope), leads: url => address(restore(url), scope) }
+}
+
+/** Replaces the references to a variable by those to another name. */
+export const withRenamed = (text: string, from: string, to: string): string =>
+  text.replace(everywhere, (whole, braced?: string, bare?: string) => (braced ?? bare) === from ? whole.replace(from, to) : whole)
 
 /** Reports whether a text depends on a variable. */
 export const uses = (text: string | undefined, name: string): boolean =>

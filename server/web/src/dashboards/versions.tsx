@@ -1,16 +1,15 @@
-import { useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { ActionButton, ActionStatus, useAction } from '../action'
 import { time } from '../format'
 import { PollStatus, usePolled } from '../polled'
-import { errorMessage } from '../server'
 import { useSession } from '../session'
 import type { Draft } from './drafts'
 import type { Dashboard } from './model'
 
-interface Version { id: string, version: string, title: string, saved?: number, replaced: number, dashboard?: Dashboard }
+interface Version { id: string, team?: string, version: string, title: string, shared?: boolean, saved?: number, replaced: number, dashboard?: Dashboard }
 
 interface Props {
-  id: string // empty lists the deleted dashboards
+  id: string // empty lists the deleted dashboards, for an admin those of all teams
   team: string
   current: string // the stored version that a restore replaces, if any
   open: (draft: Draft) => void
@@ -19,26 +18,36 @@ interface Props {
 /** Lists the earlier versions of a dashboard. A version opens as a draft, and saving the draft restores it. */
 export function Versions({ id, team, current, open }: Props): JSX.Element {
   const session = useSession()
-  const list = usePolled<{ versions: Version[] }>('dashboard_versions', { dashboard: id, team }, 0)
-  const [error, setError] = useState('')
-  const fail = (e: unknown): void => {
-    session.judge(e)
-    setError(errorMessage(e))
-  }
+  const deleted = id === ''
+  const list = usePolled<{ versions: Version[] }>('dashboard_versions', { dashboard: id, team, all_teams: String(deleted) }, 0)
+  const action = useAction(list)
+
   const view = async (v: Version): Promise<void> => {
-    const { versions } = await session.server.ask('dashboard_versions', { dashboard: v.id, team, version: v.version }) as { versions: Version[] }
+    const owner = v.team ?? ''
+    const { versions } = await session.server.ask('dashboard_versions', { dashboard: v.id, team: owner, version: v.version }) as { versions: Version[] }
     const dashboard = versions[0]?.dashboard
-    if (dashboard) open({ id: v.id, team, version: current, dashboard, restores: true })
+    // A dashboard that still exists keeps its current sharing.
+    if (dashboard) open({ id: v.id, team: owner, version: current, dashboard, restores: true, untouched: true, ...deleted && v.shared && { shared: true } })
   }
+  const purge = (v: Version): Promise<unknown> =>
+    session.server.change('DELETE', `dashboard_versions?${new URLSearchParams({ dashboard: v.id, team: v.team ?? '' }).toString()}`)
+
+  const describe = (v: Version): string => {
+    if (!deleted) return v.saved === undefined ? `replaced ${time(v.replaced)}` : `saved ${time(v.saved)}`
+    const owner = v.team && v.team !== session.team && `team ${session.teamName(v.team)}`
+    return [owner, v.shared && 'shared with all teams', `deleted ${time(v.replaced)}`].filter(Boolean).join(', ')
+  }
+
   const versions = list.data?.versions
   return <div class="versions">
     <PollStatus on={list} />
-    {error !== '' && <p class="error" role="alert">{error}</p>}
-    {versions?.length === 0 && <p class="note">{id === '' ? 'No deleted dashboards.' : 'No earlier versions. Each save keeps the version that it replaces.'}</p>}
-    <ul>{versions?.map(v => <li key={v.version}>
-      <span>{v.title} <span class="note">{id === '' ? `deleted ${time(v.replaced)}` : v.saved === undefined ? `replaced ${time(v.replaced)}` : `saved ${time(v.saved)}`}</span></span>
-      <button onClick={() => void view(v).catch(fail)}>View and restore</button>
-      {id === '' && <button class="danger" onClick={() => void session.server.change('DELETE', `dashboard_versions?dashboard=${encodeURIComponent(v.id)}`).then(list.again, fail)}>Delete all versions permanently</button>}
+    {versions?.length === 0 && <p class="note">{deleted ? 'No deleted dashboards.' : 'No earlier versions. Each save keeps the version that it replaces.'}</p>}
+    <ul>{versions?.map(v => <li key={JSON.stringify([v.team, v.id, v.version])}>
+      <span>{v.title} <span class="note">{describe(v)}</span></span>
+      <ActionButton action={action} work={() => view(v)}>View and restore</ActionButton>
+      {deleted && <ActionButton class="danger" action={action} work={() => purge(v)}
+        confirm={`Permanently delete all versions of “${v.title}” (${describe(v)})? This cannot be undone.`}>Delete all versions permanently</ActionButton>}
     </li>)}</ul>
+    <ActionStatus of={action} />
   </div>
 }
