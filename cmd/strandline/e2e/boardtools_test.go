@@ -62,7 +62,8 @@ func (p *tab) awaitNumber(title, want string) {
 	p.await(title+" = "+want, `document.querySelector('[aria-label=`+quote(title)+`].panel b')?.innerText.replace(/\D/g, '') === `+quote(want))
 }
 
-// longTimers defines runLongTimers, which immediately runs the page's pending timers of 5 seconds or more.
+// longTimers defines runLongTimers, which immediately runs the page's pending timers of 5 seconds or more. It does
+// nothing while a request is in flight, because it would make that miss its deadline.
 const longTimers = `{ const pending = new Map(), set = setTimeout, clear = clearTimeout
 	window.clearTimeout = id => { pending.delete(id); clear(id) }
 	window.setTimeout = (f, ms) => {
@@ -70,7 +71,19 @@ const longTimers = `{ const pending = new Map(), set = setTimeout, clear = clear
 		if (ms >= 5000) pending.set(id, f)
 		return id
 	}
-	window.runLongTimers = () => { for (const [id, f] of [...pending]) { clearTimeout(id); f() } } }`
+	let requests = 0
+	const send = fetch
+	window.fetch = async (...args) => {
+		requests++
+		try {
+			const response = await send(...args)
+			await response.clone().arrayBuffer()
+			return response
+		} finally {
+			requests--
+		}
+	}
+	window.runLongTimers = () => { if (requests === 0) for (const [id, f] of [...pending]) { clearTimeout(id); f() } } }`
 
 // TestDashboardTools covers variables, annotations, kiosk mode, undo, sharing and version history.
 //
