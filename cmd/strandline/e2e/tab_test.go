@@ -92,6 +92,11 @@ func (p *tab) open(url string) {
 		p.ensureSession(url)
 	}
 	p.call("Page.navigate", map[string]any{"url": url})
+
+	// A navigation can hang if it starts while a page with a beforeunload listener is being replaced.
+	if url == "about:blank" {
+		p.await("the blank page", `location.href === 'about:blank'`)
+	}
 }
 
 // awaitReload calls a function that reloads the page, and waits for the new document. Until then, the old one
