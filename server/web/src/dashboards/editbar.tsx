@@ -6,6 +6,7 @@ import { download } from '../download'
 import { restoreFocus } from '../focus'
 import { plural } from '../format'
 import { useSession } from '../session'
+import { hasUnsavedWork } from '../unsaved'
 import { begin } from './begin'
 import { ConflictChoices } from './conflict'
 import { add, fresh, idOf, type Draft } from './drafts'
@@ -96,11 +97,14 @@ export function EditBar(props: Props): JSX.Element {
     return () => restoreFocus('.start-editing')
   }, [])
 
-  // A field applies its text on blur. That must happen before the page checks for unsaved work.
+  // A field applies its text only on blur, so the page's own check for unsaved work can miss it.
   useLayoutEffect(() => {
-    const applyText = (): void => (document.activeElement as HTMLElement | null)?.blur()
-    addEventListener('beforeunload', applyText, { capture: true })
-    return () => removeEventListener('beforeunload', applyText, { capture: true })
+    const applyText = (e: Event): void => {
+      if (document.activeElement instanceof HTMLElement) document.activeElement.blur()
+      if (hasUnsavedWork()) e.preventDefault()
+    }
+    addEventListener('beforeunload', applyText)
+    return () => removeEventListener('beforeunload', applyText)
   }, [])
 
   const close = (to: string): void => {
