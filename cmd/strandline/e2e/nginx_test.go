@@ -241,6 +241,7 @@ func checkEditorDashboard(p *tab, editor rulerClient) {
 	p.await("the saved dashboard", `!document.querySelector('.editbar')`)
 	p.click("button", "Edit")
 	p.click("button", "Delete dashboard")
+	p.click("dialog.confirm button", "Delete dashboard")
 	p.await("the list", `document.querySelector('.dashboards') !== null`)
 	editor.send(404, "GET", path, "")
 
