@@ -66,6 +66,12 @@ func (a *actionsPage) visit(path string) {
 	a.awaitReload(func() { a.open(a.server.base + path) })
 }
 
+func (a *actionsPage) shot(name string) {
+	if *screenshots != "" {
+		a.screenshot(filepath.Join(*screenshots, "actions-"+name+".png"))
+	}
+}
+
 // once double-clicks a button and presses Enter while its request is delayed, and requires that only one request is sent. during
 // runs before that request continues.
 func (a *actionsPage) once(selector, text string, during func()) {
@@ -86,6 +92,7 @@ func (a *actionsPage) onceConfirmed(selector, text string) {
 	a.read(`changes = 0`)
 	a.doubleClick(selector, text, `document.querySelector('dialog.confirm') !== null`)
 	require.Equal(a.t, "0", a.read(`changes`), "requests before the confirmation")
+	a.shot("confirm")
 	a.once("dialog.confirm .danger", text, nil)
 }
 
@@ -187,7 +194,9 @@ func (a *actionsPage) checkRuleList() {
 	// The next rule takes the place of the deleted one, with its details open.
 	const nextRule = `document.querySelector('.row[aria-expanded=true]').innerText.includes('Second') && document.querySelector('.details .danger:enabled') && !(` + buttonIsBusy + `)`
 	a.doubleClick(".details button", "Delete rule", nextRule)
+	a.press("Enter", 13, "\r")
 	require.Equal(a.t, "1", a.read(`changes`))
+	a.shot("undo")
 	a.once(".undo button", "Undo", nil)
 	a.requireCount("rule_groups", `"alert"`, 3)
 
@@ -222,6 +231,7 @@ func (a *actionsPage) checkNewAlert() {
 	a.awaitText(".rule-form", "Enter the webhook URL again")
 	a.click(".rule-form button", "Save alert")
 	a.awaitText(".rule-form .error", "Enter the webhook URL again")
+	a.shot("restored")
 	a.click(".rule-form button", "Continue without")
 
 	a.once(".rule-form button", "Save alert", func() { a.replaceField("[name=name]", "", "Renamed") })

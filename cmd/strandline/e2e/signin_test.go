@@ -70,7 +70,7 @@ func (p *tab) status(method, path string) string {
 }
 
 // TestSignIn: people of each role sign in on the page, stay so when it is loaded anew and while the
-// server starts again, are asked again once the password changes, which hides their data, and sign out for good.
+// server starts again, are asked again once the password changes, which hides their data, and sign out permanently.
 //
 //tier:browser
 func TestSignIn(t *testing.T) {

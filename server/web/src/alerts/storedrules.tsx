@@ -1,4 +1,4 @@
-import type { JSX } from 'preact'
+import { Fragment, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { ActionButton, ActionError, ActionStatus, useAction, type Undoable, type Work } from '../action'
 import { restoreFocus } from '../focus'
@@ -52,11 +52,12 @@ export function useStoredRules(changed: () => void, isCreating: boolean): Stored
   }
 
   const button = (text: string, work: Work, style = ''): JSX.Element => <><ActionButton action={action} work={work} class={style}>{text}</ActionButton>{' '}</>
-  const buttons = (s: Listed, rule: StoredRule): JSX.Element | false => mayStore && !s.readOnly && <>
+  // The next rule takes the place of a deleted one. Without the key, it would inherit the focused button, and a second Enter.
+  const buttons = (s: Listed, rule: StoredRule): JSX.Element | false => mayStore && !s.readOnly && <Fragment key={JSON.stringify([nameOf(rule), rule.expr, rule.labels])}>
     <button disabled={action.running !== null} onClick={() => edit({ stored: s, rule })}>Edit{readDraft(ruleKey(session, { stored: s, rule })) !== null && ' (unsaved draft)'}</button>{' '}
     {button(rule.paused ? 'Resume' : 'Pause', () => save(s, s.group.rules.map(r => r === rule ? { ...r, paused: !r.paused } : r)))}
     {button('Delete rule', () => remove(s, nameOf(rule), s.group.rules.filter(r => r !== rule)), 'danger')}
-  </>
+  </Fragment>
   const deleteGroup = (s: Listed): JSX.Element | false => mayStore && !s.readOnly && button(`Delete group and ${plural(s.group.rules.length, 'rule')}`, () => remove(s, s.group.name, []), 'danger')
   const location = (s: Listed): string => {
     const owner = ownerText(s, session)
