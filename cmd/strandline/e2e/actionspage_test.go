@@ -255,7 +255,10 @@ func (a *actionsPage) checkNewAlert() {
 	a.click(".other-draft button", "Open draft")
 	a.click(".rule-form button", "Save rule")
 	a.awaitText(".conflict", "deleted or renamed")
-	a.once(".conflict button", "Add my draft", nil)
+	a.colleague.send(http.StatusAccepted, "POST", "/config/v1/rules/alerts", "{name: Typo, rules: [{alert: Renamed, expr: queue > 8}]}")
+	a.click(".conflict button", "Add my draft")
+	a.awaitText(".conflict", "changed this rule", "queue > 8")
+	a.once(".conflict button", "Replace it with my draft", nil)
 	a.requireCount("rule_groups", `"alert":"Renamed","expr":"queue \u003e 7"`, 1)
 }
 

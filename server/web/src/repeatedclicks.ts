@@ -37,6 +37,11 @@ export function ignoreRepeatedClicks(): void {
     click.stopImmediatePropagation()
   }, { capture: true })
 
+  // The discarded click would still move the focus to the button of the next row, or away from Cancel.
+  addEventListener('mousedown', e => {
+    if (e.detail > 1 && (e.target as Element).closest('button, dialog.confirm')) e.preventDefault()
+  }, { capture: true })
+
   addEventListener('keydown', e => {
     const target = e.target as Element
     if (e.repeat && e.key === 'Enter' && target.matches('button, a, input') && !target.matches('[data-repeatable], header button')) e.preventDefault()
