@@ -169,7 +169,7 @@ function Contents(): JSX.Element {
       <p>Type a PromQL query and press Enter. The graph updates automatically. Or start with an example:</p>
       <Examples run={query => show({ ...view, queries: [query] })} />
     </section>}
-    {!session.denied && expanded.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
+    {expanded.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
       {view.queries.length > 1 && <h2>Query {letterOf(i)}</h2>}
       {isRange(q) ? <Samples query={q} end={tableEnd(i)} live={view.end === null} /> : <InstantTable query={q} end={tableEnd(i)} live={view.end === null} />}
     </section>)}

@@ -129,16 +129,14 @@ export class Queries {
 
   /** The frame contains the maxLines highest series of each query. server can have the view of a rule, and can change before show. */
   constructor(private readonly session: Session, private readonly changed: () => void, private readonly maxLines = Infinity, public server: Server = session.server) {
-    let refused = session.denied
     let unreachable = session.live.unreachable
     this.leave = session.listen(() => {
       const outageEnded = unreachable && !session.live.unreachable
-      if (refused && !session.denied || outageEnded && this.panes.some(p => p.retrying)) this.again()
+      if (outageEnded && this.panes.some(p => p.retrying)) this.again()
       if (outageEnded && this.span.end === null) {
         for (const p of this.panes) p.asked = Date.now() // the queries did not run during the outage
       }
       unreachable = session.live.unreachable
-      refused = session.denied
       if (this.span.end === null || this.options.until) this.draw() // a fixed range does not depend on the live connection
     })
   }

@@ -28,11 +28,10 @@ const loadExplain = async () => (await import('./explain/explain')).Explain
 
 /** A query editor with its statistics, errors and hints. */
 export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, heatmap = false, run, end, axis, remove }: Props): JSX.Element {
-  const { denied } = useSession()
   const [explained, explain] = useState(false)
   const { loaded: Explain, failed: loadFailed } = useLazy(explained ? loadExplain : null)
   const failed = pane !== undefined && pane.error !== ''
-  const explainable = !denied && expanded.trim() !== '' && (!pane || pane.query === '' || pane.ready || failed)
+  const explainable = expanded.trim() !== '' && (!pane || pane.query === '' || pane.ready || failed)
 
   // An edit runs automatically only if it is complete. Until then, the results belong to another query, and are dimmed.
   const [draft, setDraft] = useState(text)
@@ -52,12 +51,12 @@ export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, 
     <Editor label={letter} text={text} error={pane?.error ?? ''} span={completionSpan} focus={text === ''} runOnBlur edit={setDraft}
       run={(query, typing) => isMounted.current && run(query, typing)} />
     <span class="facts">
-      {isEdited ? <span class="warning">Press Enter to run</span> : !denied && <QueryStats pane={pane} live={span.end === null} end={end} />}
+      {isEdited ? <span class="warning">Press Enter to run</span> : <QueryStats pane={pane} live={span.end === null} end={end} />}
       {axis && <label title="Draw this query on a separate value axis"> <input type="checkbox" checked={axis.isOwn} onChange={axis.toggle} /> Own axis</label>}
       {explainable && <button class="quiet" aria-expanded={explained} onClick={() => explain(!explained)}>Explain</button>}
     </span>
     {remove && <button class="quiet" aria-label={`Remove query ${letter}`} title="Remove query" onClick={remove}>×</button>}
-    <Notes text={text} pane={pane} denied={denied} heatmap={heatmap} ask={run} explain={() => explain(true)} />
+    <Notes text={text} pane={pane} heatmap={heatmap} ask={run} explain={() => explain(true)} />
     {explainable && Explain && <Explain query={expanded} span={span} step={pane?.ready && !failed ? pane.result.step : null} failed={failed} />}
     {loadFailed && <p class="error" role="alert">Failed to load the explanation. Reload the page.</p>}
   </section>
@@ -75,12 +74,12 @@ function QueryStats({ pane, live, end }: { pane: Pane | undefined, live: boolean
   return <>{plural(pane.result.total(), 'series', 'series')}{pane.took !== null && ` · ${Math.ceil(pane.took)} ms`}</>
 }
 
-interface NotesProps { text: string, pane: Pane | undefined, denied: boolean, heatmap: boolean, ask: (query: string) => void, explain: () => void }
+interface NotesProps { text: string, pane: Pane | undefined, heatmap: boolean, ask: (query: string) => void, explain: () => void }
 
 /** Shows the errors, warnings and hints of a query, with suggested fixes. */
-function Notes({ text, pane, denied, heatmap, ask, explain }: NotesProps): JSX.Element | null {
+function Notes({ text, pane, heatmap, ask, explain }: NotesProps): JSX.Element | null {
   if (!pane || pane.query.trim() === '') return null
-  if (pane.error !== '') return denied ? null : <p class="error" role="alert">{pane.error}</p>
+  if (pane.error !== '') return <p class="error" role="alert">{pane.error}</p>
   if (!pane.ready) return null
   const total = pane.result.total()
   return <>

@@ -84,7 +84,7 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
     setBeforeZoom(null)
   }
   return <div class="query-graph">
-    {!session.denied && panes.map((p, i) => p.error !== '' && <p key={i} class="error" role="alert">{p.error}</p>)}
+    {panes.map((p, i) => p.error !== '' && <p key={i} class="error" role="alert">{p.error}</p>)}
     {[...new Set(panes.flatMap(warningsOf))].filter(w => !shownWarnings.includes(w)).map(w => <p key={w} class="note warning">{w}</p>)}
     {panes.map((p, i) => p.ready && p.hint && <p key={i} class="note">{p.hint.text}</p>)}
     {frame.rows.length === 0 && panes.some(p => !p.ready && p.error === '') && <p class="note loading">Loading…</p>}

@@ -53,7 +53,7 @@ export function BoardView({ id, team }: { id: string, team: string }): JSX.Eleme
 
   const shown = draft ?? read
   if (shown) return <BoardPalette value={palette}><Shown id={id} team={team} dashboard={shown.dashboard} editing={editing} saved={saved} /></BoardPalette>
-  return <Page>{error !== '' && !session.denied && <p class="error" role="alert">{error} <a href={`${base}dashboards`}>All dashboards</a></p>}{error !== '' && session.who?.teams?.includes(team) && <OwnerNote team={team} />}</Page>
+  return <Page>{error !== '' && <p class="error" role="alert">{error} <a href={`${base}dashboards`}>All dashboards</a></p>}{error !== '' && session.who?.teams?.includes(team) && <OwnerNote team={team} />}</Page>
 }
 
 /** What of the address a dashboard reads, and how it is changed. */
@@ -124,7 +124,7 @@ function Shown({ id, team, dashboard, editing, saved }: ShownProps): JSX.Element
       </span>)}
     </div>
     {draft && <EditBar {...editing} read={read} draft={draft} change={change} saved={saved.replace} />}
-    {!draft && !session.denied && !session.live.unreachable && <PollStatus on={saved.polled} />}
+    {!draft && !session.live.unreachable && <PollStatus on={saved.polled} />}
     {span.end === null && <Health newest={() => newest.current} />}
     {read?.source === 'stored' && <OwnerNote team={team} />}
     {dashboard.description && <p class="note">{dashboard.description}</p>}
@@ -133,7 +133,7 @@ function Shown({ id, team, dashboard, editing, saved }: ShownProps): JSX.Element
       <AnnotationControls of={annotations} toggle={name => show(q => flip(q, 'annotation', name))} />
     </div>}
     {scope && <LimitNotices rows={rows} scope={scope} />}
-    {error !== '' && !session.denied && <p class="error" role="alert">{error}</p>}
+    {error !== '' && <p class="error" role="alert">{error}</p>}
     {board && wanted !== null && panel === null && <p class="note warning">The panel of this link does not exist, so all panels are shown.</p>}
     <VariableNames value={names}><Markers value={annotations.markers}>{board && rows.flatMap((row, i) => copies(row.repeat, board.scope, isEditing).map(({ suffix, scope }) =>
       <RowView key={`${i}${suffix}`} row={row} index={i} id={`${i}${suffix}`} board={scope === board.scope ? board : { ...board, scope }} only={panel}

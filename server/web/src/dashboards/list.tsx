@@ -59,7 +59,7 @@ export function List(): JSX.Element {
       {session.mayStore && <button onClick={() => beginNew(session.team, 'push')}>New dashboard</button>}
       {tag !== '' && <a class="tag" href={base + link('tag', '')} title="Clear the tag filter">{tag} ×</a>}
     </div>
-    {!session.denied && <PollStatus on={list} />}
+    <PollStatus on={list} />
     <Unsaved />
     {all?.length === 0 && <p>No dashboards yet. Add a graph from <a href={`${base}graph`}>Explore</a>, or drop a YAML or Grafana JSON file here.</p>}
     {all && all.length > 0 && found.length === 0 && <p class="note">No dashboards match the search. <a href={`${base}dashboards`}>Show all {all.length}</a></p>}

@@ -26,7 +26,7 @@ function queriesWithInterval(exprs: string[], { scope, span }: Board): string[] 
 
 /** Returns the scrape interval of older samples in a span if they are sparser than the current interval, and otherwise 0. */
 function useOlderInterval(selectors: string[], span: Span | undefined, current: number | null, enabled: boolean): number {
-  const { server, denied } = useSession()
+  const { server } = useSession()
   const [older, set] = useState(0)
   useEffect(() => {
     if (!enabled || !span || current === null || selectors.length === 0) return undefined
@@ -39,13 +39,13 @@ function useOlderInterval(selectors: string[], span: Span | undefined, current: 
       abort.abort()
       clearTimeout(timer)
     }
-  }, [selectors.join('\n'), span?.from?.time ?? span?.range, span?.end, current, enabled, denied]) // a span that grows gains no history
+  }, [selectors.join('\n'), span?.from?.time ?? span?.range, span?.end, current, enabled]) // a span that grows gains no history
   return older
 }
 
 /** Returns the scrape interval for some queries in seconds: the dashboard's setting, or else the longest one in the time range. It is null until the first detection has finished. */
 export function useScrapeInterval(exprs: string[], board: Board | null, enabled: boolean): number | null {
-  const { server, denied } = useSession()
+  const { server } = useSession()
   const [interval, set] = useState<number | null>(null)
   const selectors = useMemo(() => board?.interval === 0 ? selectorsOf(queriesWithInterval(exprs, board)) : [], [exprs.join('\n'), board?.interval, board?.scope])
   const span = board?.span
@@ -64,7 +64,7 @@ export function useScrapeInterval(exprs: string[], board: Board | null, enabled:
       abort.abort()
       clearTimeout(timer)
     }
-  }, [selectors.join('\n'), span?.range, span?.end, enabled, denied])
+  }, [selectors.join('\n'), span?.range, span?.end, enabled])
   const older = useOlderInterval(selectors, span, interval, enabled)
   if (board && board.interval > 0) return board.interval
   if (selectors.length === 0) return defaultInterval

@@ -51,7 +51,7 @@ export function Dashboards({ found, error, ...props }: Props & { found: Discover
       <ul class="chips">{found?.withData.map(e => <li key={addressOf(e, session)}><a href={base + addressOf(e, session)} title={e.description}>{e.title}</a></li>)}</ul>
       <a href={`${base}dashboards`}>All dashboards{found && found.unchecked > 0 && ` (${found.unchecked.toLocaleString('en')} not checked)`}</a>
     </div>
-    {error !== '' && !session.denied && <p class="error" role="alert">Failed to check the dashboards: {error}</p>}
+    {error !== '' && <p class="error" role="alert">Failed to check the dashboards: {error}</p>}
     {!found && error === '' && <p class="note">Loading…</p>}
     {found?.withData.length === 0 && <p class="note">No dashboard has data {session.scoped && 'in your scope '}in this time range.{session.mayStore && <> <a href={`${base}dashboards?new=dashboard`}>Create a dashboard</a></>}</p>}
     {lacksPanels && <p class="note">Open a dashboard to see its panels. The overview shows only panels that read at most {plural(maxSeries, 'series', 'series')}.</p>}

@@ -74,7 +74,7 @@ export function Overview(): JSX.Element {
         <PolledTile name="Targets" to="targets" source={isReliable(targets.polled) ? silent : targets.polled} summary={targetSummary(targets.down, targets.total, silent.data ?? { targets: 0, senders: [] })} />
         {!session.scoped && <ServerTile silences={silences} />}
       </div>
-      {!session.denied && <PollStatus on={rules} />}
+      <PollStatus on={rules} />
       {span.end !== null && <p class="note">The graphs show a fixed time range. The states of alerts, SLOs and targets are current.</p>}
       <SilentSenders of={silent} />
       <FiringAlerts incidents={incidents} span={span} zoom={zoom} />
