@@ -12,8 +12,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// most is what the page may take on the wire, all files together.
-const most = 350 << 10
+// maxLoadBytes limits the compressed size of the first page with its files, and that of each file that is loaded on demand.
+const maxLoadBytes = 140 << 10
 
 func get(t *testing.T, p *Page, path, encoding string) *fasthttp.Response {
 	t.Helper()
@@ -56,7 +56,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// TestFiles: all that the page names is there, small, typed, and the same compressed and plain.
+// TestFiles checks the size, the type and the compression of the files that the page refers to.
 func TestFiles(t *testing.T) {
 	p := newPage(t)
 	page := string(get(t, p, "/", "").Body())
@@ -78,15 +78,18 @@ func TestFiles(t *testing.T) {
 		if kind, cache := string(packed.Header.ContentType()), string(packed.Header.Peek("Cache-Control")); kind != kinds[m[2]] || cache != forever {
 			t.Errorf("%s: %s, %s", m[1], kind, cache)
 		}
+		sum += len(packed.Body())
 	}
-	for path, f := range p.files { // including the scripts that are loaded on demand
-		if path != clientPath { // the web UI has this code in its own scripts
-			sum += len(f.packed())
+	if sum > maxLoadBytes {
+		t.Errorf("the first page has %d bytes, more than %d; load more of it on demand", sum, maxLoadBytes)
+	}
+
+	for path, f := range p.files {
+		if size := len(f.packed()); size > maxLoadBytes {
+			t.Errorf("%s has %d bytes, more than %d; split it", path, size, maxLoadBytes)
 		}
 	}
-	if sum > most {
-		t.Errorf("the page takes %d bytes, more than %d", sum, most)
-	}
+
 	if text := get(t, p, "/licences.txt", "").Body(); !bytes.Contains(text, []byte("uplot")) || !bytes.Contains(text, []byte("Apache License")) {
 		t.Error("licences are missing")
 	}
