@@ -47,7 +47,7 @@ func (p *Push) updateValues(g *group) (changed bool) {
 	for _, x := range g.series {
 		i, isKnown := p.position[string(x.key)]
 		mayBeStored := isKnown || p.tooLarge && p.names[model.HashKey(x.name())]
-		if !mayBeStored || isPushTime(x) {
+		if !mayBeStored || isPushTime(x) || x.pushedAt > p.at { // A concurrent push can be newer.
 			kept = append(kept, x)
 			continue
 		}
