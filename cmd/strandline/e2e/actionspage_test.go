@@ -343,12 +343,13 @@ func (a *actionsPage) checkUsers() {
 	a.await("only the sign-in form", onlySignIn)
 	a.awaitReload(func() { a.signIn("bank", "pw") })
 	a.awaitText("footer", "Team: bank")
-	a.await("the new user in the second tab", second+`.document.querySelector('footer')?.innerText.includes('Team: bank') && `+second+`.document.querySelector('[name=name]')?.value === ''`)
+	a.await("the new user in the second tab", second+`.document.querySelector('footer')?.innerText.includes('Team: bank') && `+second+`.location.search === ''`)
 	require.NotRegexp(a.t, `Private|vector|shop`, a.read(stored+` + JSON.stringify(`+second+`.sessionStorage)`))
 
 	// Signing out asks about unsaved work, and empties both tabs.
 	a.read(second + `.location.href = ` + quote(a.server.base+"/graph?g0.expr=vector(7)&g0.end_input=2020-02-02T10:00:00"))
 	a.await("the graph in the second tab", second+`.document.querySelector('.legend tbody')?.innerText.includes('7')`)
+	a.click(".tabs a", "Rules")
 	a.click("main a", "New alert")
 	a.replaceField("[name=name]", "", "Private")
 	a.awaitReload(func() { a.clickAndConfirm(".person button", "Sign out") })

@@ -233,7 +233,9 @@ func (v *ownerViews) shareDashboards() {
 	v.click("main button.primary", "Save")
 	v.pay.await("/api/v1/dashboards?all_teams=true", `"shared":true`)
 
+	link := v.read(`location.href`)
 	v.signOut()
+	v.open(link)
 	v.signIn("", secret("shop"))
 	v.awaitText("main", "Fleet", "1000", "Edit a copy")
 }

@@ -58,7 +58,8 @@ func (p *tab) signIn(name, password string) {
 // because the server closes the live connection first.
 func (p *tab) signOut() {
 	p.t.Helper()
-	p.awaitReload(func() { p.click(".person button", "Sign out") })
+	p.awaitReload(func() { p.clickAndConfirm(".person button", "Sign out") })
+	p.await("a URL without the user's queries", `location.search === ''`)
 }
 
 // status asks the server as the page's scripts do.
@@ -116,11 +117,13 @@ func TestSignIn(t *testing.T) {
 	if got := replay(t, s.base, cookie); got != 200 {
 		t.Fatalf("the cookie is not what counts: %d", got)
 	}
+	graph := p.read(`location.href`)
 	p.signOut()
 	p.await("nothing but the question", asked+` && document.querySelector('.legend') === null`)
 	if got := replay(t, s.base, cookie); got != 401 {
 		t.Errorf("the cookie after signing out: %d", got)
 	}
+	p.open(graph)
 	p.signIn("", secret("admin"))
 	p.await("live data by a token", shown)
 	if got := p.read(person); !strings.HasPrefix(got, "Signed in as the token admin (admin).") {
@@ -152,7 +155,7 @@ func TestPageSignOutWithoutQuorum(t *testing.T) {
 	p := newTab(t)
 	p.open(base + "/graph?g0.expr=vector(7)")
 	p.await("live data", shown)
-	p.click(".person button", "Sign out")
+	p.clickAndConfirm(".person button", "Sign out")
 	p.await("a warning, and no data", `document.querySelector('.signin').innerText.includes('not revoked') && document.querySelector('.legend') === null`)
 }
 

@@ -150,12 +150,15 @@ export class Session {
     this.changed()
   }
 
-  /** Discards everything that the page has in memory, such as caches and the live connection. It keeps the URL. */
+  /** Discards everything that the page has in memory, such as caches and the live connection. */
   private reload(): void {
     this.reloading = true
     this.entered = false // the server may be slow to respond
     this.changed()
-    location.reload()
+
+    // The URL has the queries and variables of the page's user. Without such a user, it is a link that someone has just opened.
+    if (this.user === null) location.reload()
+    else location.replace(location.pathname)
   }
 
   /** Uses the team that the server reports, which is the first one if the chosen team is no longer available. */

@@ -4,7 +4,6 @@ import { ActionButton, ActionError, ActionStatus, submitTo, useAction } from './
 import { base } from './address'
 import { errorMessage, ServerError } from './server'
 import { useSession, type Session } from './session'
-import { hasUnsavedWork } from './unsaved'
 
 /** The sign-in form. It offers single sign-on if that is configured, and accepts a username and password, or a token. */
 export function SignIn({ session }: { session: Session }): JSX.Element {
@@ -49,7 +48,8 @@ export function SignedIn(): JSX.Element | null {
   const action = useAction()
   if (!who?.signedIn) return null
 
-  const question = (): string | undefined => hasUnsavedWork() ? 'Signing out discards your unsaved changes. Sign out anyway?' : undefined
+  // A tab cannot see the drafts of the others, so it always asks.
+  const question = 'Sign out in all tabs? Any unsaved changes are discarded.'
   return <span class="person">
     Signed in {who.name === '' ? 'with a token' : `as ${who.name}`} ({who.roles.at(-1)}).{' '}
     <ActionButton action={action} work={() => session.signOut()} confirm={question} class="quiet">Sign out</ActionButton>
