@@ -12,6 +12,27 @@ export class ServerError extends Error {
 
 const unexpectedResponse = ({ status }: Response): ServerError => new ServerError(status, '', `Unexpected response from the server or a proxy (HTTP ${status}).`)
 
+/** Reports whether a request has failed with one of some HTTP status codes. */
+export const hasStatus = (e: unknown, ...statuses: number[]): boolean => e instanceof ServerError && statuses.includes(e.status)
+
+// This exceeds the server's own timeouts for changes, whose errors name the cause.
+const deadlineSeconds = 45
+
+/** Fails if a server does not respond, so that an action ends. The request is not canceled, because that would not undo it. */
+async function withDeadline<T>(response: Promise<T>): Promise<T> {
+  const text = `The server has not responded for ${deadlineSeconds} seconds. The request may still take effect.`
+  let timer = 0
+  const late = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new ServerError(504, '', text)), 1000 * deadlineSeconds)
+  })
+
+  try {
+    return await Promise.race([response, late])
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
 /** The warning about a result that exceeds the limit parameter. Its text is the same as in Prometheus, and warnings have no codes. */
 export const truncationWarning = 'results truncated due to limit'
 
@@ -69,17 +90,17 @@ export class Server {
 
   /** Tells who is signed in. */
   async who(signal?: AbortSignal): Promise<Who> {
-    return await this.ask('session', {}, signal) as Who
+    return await withDeadline(this.ask('session', {}, signal)) as Who
   }
 
   /** Exchanges credentials for the cookie. */
   async signIn({ name, secret }: Credentials): Promise<Who> {
     const shown = name === '' ? `Bearer ${secret.trim()}` : `Basic ${coded(`${name}:${secret}`)}`
-    return (await this.send(sessionPath, { method: 'POST', headers: { Authorization: shown } })).data as Who
+    return (await withDeadline(this.send(sessionPath, { method: 'POST', headers: { Authorization: shown } }))).data as Who
   }
 
   async signOut(): Promise<void> {
-    await this.send(sessionPath, { method: 'DELETE' })
+    await withDeadline(this.send(sessionPath, { method: 'DELETE' }))
   }
 
   /** Returns the data of an answer. */
@@ -94,10 +115,11 @@ export class Server {
     return this.send(path + query, { method: post ? 'POST' : 'GET', body: post ? form : null, signal: signal ?? null })
   }
 
-  /** Makes something new, with what is known of it, or deletes it. */
+  /** Creates, replaces or deletes something. */
   async change(method: 'POST' | 'PUT' | 'DELETE', path: string, what?: object | string): Promise<unknown> {
     const headers = { 'Content-Type': 'application/json' }
-    return (await this.send(path, what ? { method, headers, body: typeof what === 'string' ? what : JSON.stringify(what) } : { method })).data
+    const init = what ? { method, headers, body: typeof what === 'string' ? what : JSON.stringify(what) } : { method }
+    return (await withDeadline(this.send(path, init))).data
   }
 
   /** Downloads a file. With a body, the server converts that to the file. */

@@ -1,5 +1,6 @@
 import type { Labels } from '../result'
-import { ServerError, type Server } from '../server'
+import { isSameJSON } from '../samejson'
+import { hasStatus, type Server } from '../server'
 import { ownerParams, type Owner, type Webhook } from './stored'
 
 export interface Definition { target: number, window?: string, good?: string, total?: string, error_ratio?: string, labels?: Labels, webhook?: Webhook }
@@ -21,8 +22,6 @@ export interface SLOName { name: string, owner: Owner | null }
 const pathOf = ({ name, owner }: SLOName, more: Record<string, string> = {}): string =>
   `slo/${encodeURIComponent(name)}?${new URLSearchParams({ ...owner && ownerParams(owner), ...more }).toString()}`
 
-const hasStatus = (e: unknown, status: number): boolean => e instanceof ServerError && e.status === status
-
 /** Returns the stored SLO, or null if it does not exist. */
 export async function readSLO(server: Server, slo: SLOName, signal?: AbortSignal): Promise<StoredSLO | null> {
   try {
@@ -38,11 +37,13 @@ export async function changeSLO(server: Server, slo: SLOName, version: string, d
   try {
     return await server.change(definition ? 'PUT' : 'DELETE', pathOf(slo, { version }), definition) as StoredSLO
   } catch (e) {
-    if (slo.owner === null || !hasStatus(e, 409) && !hasStatus(e, 404)) throw e
+    if (slo.owner === null || !hasStatus(e, 404, 409)) throw e
 
     // A name that another SLO has taken gives the same status as a conflict.
     const theirs = await readSLO(server, slo)
     if ((theirs?.version ?? '0') === version) throw e
-    return { theirs }
+
+    // An earlier attempt can have succeeded although its response was lost.
+    return theirs && isSameJSON(theirs.definition, definition) ? theirs : { theirs }
   }
 }

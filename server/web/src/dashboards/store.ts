@@ -1,4 +1,5 @@
-import { ServerError, type Server } from '../server'
+import { isSameJSON } from '../samejson'
+import { hasStatus, type Server } from '../server'
 import type { Draft } from './drafts'
 import type { Read } from './model'
 import { pathOf } from './owner'
@@ -9,8 +10,6 @@ export interface Conflict {
   draft: Draft // as it was sent
   theirs: Read | null // null if the dashboard was deleted
 }
-
-const hasStatus = (e: unknown, ...statuses: number[]): boolean => e instanceof ServerError && statuses.includes(e.status)
 
 /** Returns the dashboard that has the ID of a draft now, or null. A built-in one only shows through, and never conflicts. */
 async function currentVersion(server: Server, { id, team }: Draft): Promise<Read | null> {
@@ -34,7 +33,11 @@ export async function saveDraft(server: Server, draft: Draft, shared: boolean | 
     return { ...draft, version: result.version }
   } catch (e) {
     if (!hasStatus(e, 409)) throw e
-    return { attempt: 'save', draft, theirs: await currentVersion(server, draft) }
+
+    // An earlier attempt can have succeeded although its response was lost.
+    const theirs = await currentVersion(server, draft)
+    const isSaved = theirs?.source === 'stored' && isSameJSON(theirs.dashboard, dashboard) && (shared === undefined || shared === (theirs.shared === true))
+    return isSaved ? { ...draft, version: theirs.version } : { attempt: 'save', draft, theirs }
   }
 }
 
