@@ -14,6 +14,7 @@ interface Sample { metric: Labels, value?: [number, string], histogram?: [number
 type Data = { resultType: 'vector' | 'matrix', result: Sample[] } | { resultType: 'scalar' | 'string', result: [number, string] }
 
 const maxRows = 1000
+const noLimit = 0
 
 const valueOf = ({ value, histogram }: Sample): string => histogram ? `count ${histogram[1].count}, sum ${histogram[1].sum}` : value?.[1] ?? ''
 
@@ -30,12 +31,12 @@ const labelNames = (samples: Sample[]): string[] =>
 
 /** The result of an instant query with one row per series, in the order of the response until the user sorts it. */
 export function InstantTable(request: InstantQuery): JSX.Element {
-  const polled = useInstantQuery<Data>(request, maxRows + 1)
   const [order, sort] = useState<{ by: string, sign: number } | null>(null)
+  const polled = useInstantQuery<Data>(request, order ? noLimit : maxRows + 1) // the first rows in an order can be any series
   const { data } = polled
   const all = !data ? [] : data.resultType === 'scalar' || data.resultType === 'string' ? [{ metric: {}, value: data.result }] : data.result as Sample[]
   const sorted = (samples: Sample[]): Sample[] => order ? samples.toSorted((a, b) => order.sign * compareBy(order.by, a, b)) : samples
-  const rows = sorted(all.slice(0, maxRows))
+  const rows = sorted(all).slice(0, maxRows)
   const names = labelNames(rows)
   const title = (name: string): string => name === '__name__' ? 'Metric' : name
   const heading = (by: string, text: string): JSX.Element => {

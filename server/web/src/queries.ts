@@ -199,6 +199,8 @@ export class Queries {
     const { panes, step, options, frame: { start }, frameEnd } = this
     const { signal } = new AbortController()
     if (panes.some(p => p.query.trim() !== '' && !p.ready && p.error === '')) throw new ActionError('A query is still running. Try again when it has finished.')
+    const failed = panes.find(p => !p.ready && p.error !== '')
+    if (failed) throw new ActionError(`The file would be incomplete, because a query has failed: ${failed.error}`)
 
     const results = await Promise.all(panes.map(async pane => {
       if (!pane.ready) return null
