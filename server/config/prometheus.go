@@ -67,9 +67,13 @@ func (c *Config) WithPrometheusFile(f *PrometheusFile) *Config {
 	if f == nil {
 		return c
 	}
+
 	out := *c
-	out.values, out.alerting, out.ignored = maps.Clone(c.values), f.Alerting, slices.Clone(f.Ignored)
+	out.values = maps.Clone(c.values)
+	out.alerting = f.Alerting
+	out.ignored = slices.Clone(f.Ignored)
 	out.remoteWrite = f.RemoteWrite
+
 	overridden := func(key, setting string) {
 		out.ignored = append(out.ignored, fmt.Sprintf("%s: %s is ignored because the %s setting has a different value; remove one of them", c.ConfigFile, key, setting))
 	}
