@@ -60,6 +60,7 @@ func remoteCommands(t *testing.T) map[string][]string {
 		"cluster add":             {"a"},
 		"cluster drain":           {"a"},
 		"cluster replace":         {"a b"},
+		"backup release-objects":  {"--yes"},
 		"cluster remove":          {"a --yes"},
 		"cluster move":            {"0 a b"},
 		"cluster transfer-leader": {"0 a"},

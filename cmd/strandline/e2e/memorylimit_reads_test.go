@@ -147,7 +147,7 @@ func lightReads() []heavyRead {
 		{route: "/assets/", status: http.StatusNotFound},
 	}
 	for route := range strings.FieldsSeq(`metadata rules alerts alertmanagers silences alerts/subscribe health/circuits slo dashboards
-		live/client.js manual session features notifications openapi.yaml targets targets/metadata scrape_pools kubernetes/objects status/buildinfo status/config
+		live/client.js manual manual/search session features notifications openapi.yaml targets targets/metadata scrape_pools kubernetes/objects status/buildinfo status/config
 		status/flags status/runtimeinfo status/self_metrics status/capacity status/jobs status/feature_level status/standby status/push_groups status/silent_senders status/usage status/tsdb/blocks status/walreplay status/active_queries
 		status/reads status/own_series status/top_queries status/metric_usage status/drops /query /licences.txt /version /metrics /-/healthy /-/ready /-/primary /health /ready`) {
 		if route[0] != '/' {
