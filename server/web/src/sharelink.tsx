@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import { base } from './address'
 import { serverNow } from './clock'
+import { useSession } from './session'
 import { pausedAt, type Span } from './span'
 
 interface Props {
@@ -11,12 +12,20 @@ interface Props {
   addressWith: (span: Span | null) => string // returns the address of the view, with another time range unless it is null
 }
 
+/** Returns the URL of an address for someone else. It names the user's team, because each team sees different series. */
+export function useSharedURL(address: string): URL {
+  const { who, team } = useSession()
+  const url = new URL(location.origin + base + address)
+  if (who?.teams || team !== '') url.searchParams.set('team', team)
+  return url
+}
+
 /** Shows the link to a view, and copies it. The user can fix the time range of a live view. */
 export function ShareLink({ label, span, staleSince, addressWith }: Props): JSX.Element {
   const [end, setEnd] = useState<number | null>(null)
   const [copied, setCopied] = useState({ url: '', text: '' })
   const field = useRef<HTMLInputElement>(null)
-  const url = location.origin + base + addressWith(end === null ? null : pausedAt(span, end))
+  const url = useSharedURL(addressWith(end === null ? null : pausedAt(span, end))).href
 
   const lock = (on: boolean): void => setEnd(on ? Math.floor(staleSince() || serverNow()) : null)
   const copy = async (): Promise<void> => {

@@ -10,6 +10,7 @@ import { envelope, limit, rankings, type Ranking } from '../limit'
 import { emptyNotice, warningsOf, type Pane, type Queries } from '../queries'
 import type { Frame } from '../result'
 import { useSession } from '../session'
+import { useSharedURL } from '../sharelink'
 import { putSpan, type Span } from '../span'
 import { unitOfBuckets } from '../suggest'
 import { Values } from '../tables'
@@ -143,7 +144,7 @@ const newestOf = (queries: Queries): { newest: number } => ({ newest: Math.max(0
 
 /** Copies the link to a panel, with the current time range and variables. */
 function Copy({ address, span }: { address: string, span: Span }): JSX.Element {
-  const target = new URL(location.origin + base + address)
+  const target = useSharedURL(address)
   putSpan(target.searchParams, span)
   putSelection(target.searchParams, useContext(SelectionOf))
   const url = target.href
