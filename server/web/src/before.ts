@@ -1,6 +1,6 @@
 import { serverNow } from './clock'
 import { duration } from './format'
-import type { Frame } from './result'
+import type { Frame, Row } from './result'
 import type { Span } from './span'
 
 /** The offsets that a graph can be compared with, in seconds, and their labels. */
@@ -24,12 +24,19 @@ export function spanBefore(span: Span, before: number, step: number): Span {
 /** Reports whether the steps of a graph have counterparts at an offset. */
 export const isComparable = (before: number, step: number): boolean => before % step === 0
 
-/** Gives each row what the same series had before. */
+/** Adds the earlier values of each series to its row. A series that only existed then gets a row without current values. */
 export function beside(frame: Frame, earlier: Frame, before: number): Frame {
-  const rows = new Map(earlier.rows.map(r => [r.id, r]))
   const at = new Map(earlier.times.map((t, i) => [t + before, i]))
-  return { ...frame, rows: frame.rows.map(r => {
-    const then = rows.get(r.id)
-    return { ...r, then: frame.times.map(t => then?.values[at.get(t) ?? at.get(Math.floor(t / frame.step) * frame.step) ?? -1] ?? null) }
-  }) }
+  const shifted = (row: Row | undefined): (number | null)[] =>
+    frame.times.map(t => row?.values[at.get(t) ?? at.get(Math.floor(t / frame.step) * frame.step) ?? -1] ?? null)
+
+  const earlierRows = new Map(earlier.rows.map(r => [r.id, r]))
+  const current = frame.rows.map(r => ({ ...r, then: shifted(earlierRows.get(r.id)) }))
+
+  const currentIDs = new Set(frame.rows.map(r => r.id))
+  const noValues = { values: frame.times.map(() => null), last: null, min: null, max: null, avg: null }
+  const ended = earlier.rows.filter(r => !currentIDs.has(r.id))
+    .map(r => ({ id: r.id, query: r.query, unit: r.unit, labels: r.labels, ...noValues, then: shifted(r) }))
+    .filter(r => r.then.some(v => v !== null))
+  return { ...frame, rows: [...current, ...ended] }
 }

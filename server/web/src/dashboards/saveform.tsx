@@ -8,16 +8,21 @@ import { useSession } from '../session'
 import type { View } from '../view'
 import { draftAddress } from './begin'
 import { add, draftOf, edited, keep, newId, type Draft } from './drafts'
-import type { Entry, Panel, Read } from './model'
+import { letterOf, type Entry, type Override, type Panel, type Read } from './model'
 
 export interface SaveProps { view: View, done: () => void }
 
-/** The panel that shows what Explore does. */
+/** Returns a panel with the queries and the settings of a view of Explore. */
 function panelOf(view: View, title: string): Panel {
   const limits = view.limits.filter(v => v !== null).sort((a, b) => a - b)
+  const queries = view.queries.map((expr, i) => ({ expr, hasOwnAxis: view.ownAxes[i] })).filter(q => q.expr.trim() !== '')
+  const overrides = queries.flatMap((q, i): Override[] => q.hasOwnAxis ? [{ query: letterOf(i), axis: 'right' }] : [])
+
   return {
-    title, type: view.show === 'values' ? 'table' : view.show, queries: view.queries.filter(q => q.trim() !== '').map(expr => ({ expr })),
-    ...limits.length > 0 ? { thresholds: limits.map(value => ({ value, color: 'red' })) } : {},
+    title, type: view.show === 'values' ? 'table' : view.show, queries: queries.map(({ expr }) => ({ expr })),
+    ...limits.length > 0 && { thresholds: limits.map(value => ({ value, color: 'red' })) },
+    ...view.show === 'graph' && overrides.length > 0 && { overrides },
+    ...view.step !== null && { minStep: duration(view.step) },
   }
 }
 
