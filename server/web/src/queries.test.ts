@@ -256,7 +256,7 @@ test('exact totals per day follow the local calendar, and end with today so far'
   const [hour, day] = [3600, 86400]
   const midnight = Date.parse('2026-03-31T00:00:00+02:00') / 1000
   vi.setSystemTime(1000 * (midnight + 6 * hour + 1))
-  vi.stubGlobal('document', { documentElement: { style: {} }, hidden: false })
+  vi.stubGlobal('document', { documentElement: { dataset: {} }, hidden: false })
   prefer({ theme: '', zone: 'Europe/Berlin' })
   const span = { range: 4 * day, end: null }
   const timed = [timedQuery('exact_increase(x[$__interval])', new Map(), { span, step: day, localDays: true })]

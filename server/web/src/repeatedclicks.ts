@@ -1,7 +1,7 @@
 const controls = 'button, a, summary, label, input[type=checkbox], [role=button], [role=option]'
 
 // Controls that are meant to be clicked several times in a row, and that stay in place.
-const repeatable = '[data-repeatable], [aria-pressed], [aria-expanded], header button, th button, summary, label, input'
+const repeatable = '[data-repeatable], [aria-pressed], [aria-expanded], header button, th button, summary, label:not(.button), input'
 
 const doubleTapTime = 400 // ms
 const doubleTapDistance = 24 // px

@@ -10,7 +10,7 @@ const now = unix('2026-12-01T12:00:00Z')
 const live = { range: 900, end: null }
 
 beforeAll(() => {
-  vi.stubGlobal('document', { documentElement: { style: {} } })
+  vi.stubGlobal('document', { documentElement: { dataset: {} } })
   prefer({ theme: '', zone: 'Europe/Berlin' })
 })
 afterAll(() => {

@@ -24,7 +24,14 @@ type Line = { key: string } & (Placed | { group: Group, rule: null })
 function linesOf(groups: Group[], matches: (p: Placed) => boolean): Line[] {
   return groups.flatMap((group): Line[] => {
     const key = `${group.file} ${group.name}${group.stored ? ` ${group.stored.team}/${group.stored.tenant ?? ''}` : ''}`
-    const rules = group.rules.flatMap((rule, i) => matches({ rule, group }) ? [{ key: `${key} ${i}`, rule, group }] : [])
+
+    // A key must not depend on the position, or deleting an open rule would open the next one.
+    const occurrences = new Map<string, number>()
+    const rules = group.rules.flatMap(rule => {
+      const occurrence = occurrences.get(rule.name) ?? 0
+      occurrences.set(rule.name, occurrence + 1)
+      return matches({ rule, group }) ? [{ key: `${key} ${rule.name} ${occurrence}`, rule, group }] : []
+    })
     return rules.length === 0 ? [] : [{ key, group, rule: null }, ...rules]
   })
 }

@@ -86,7 +86,7 @@ export function OtherNodes({ status }: { status: Status }): JSX.Element | null {
   if (others.length === 0) return null
 
   return <p class="other-nodes">
-    This page gets its data from {status.node}. To see the current state, open it on another node:{' '}
+    The last status came from {status.node}. If this page does not recover, open it on another node:{' '}
     {others.map((n, i) => <span key={n.name}>{i > 0 && ', '}{webHostOf(n) === '' ? n.name : <a href={`//${webHostOf(n)}/cluster`}>{n.name}</a>}</span>)}.
   </p>
 }

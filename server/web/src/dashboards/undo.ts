@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { draftOf, edited, keep, rebased, type Draft } from './drafts'
 
 const maxUndo = 100
@@ -49,6 +49,12 @@ export function useDraft(id: string, team: string): Editing {
     undo: draft && past.length > 0 ? () => move({ past: past.slice(0, -1), draft: past.at(-1) ?? draft, future: [draft, ...future] }) : undefined,
     redo: draft && future.length > 0 ? () => move({ past: [...past, draft], draft: future[0] ?? draft, future: future.slice(1) }) : undefined,
   }
+
+  // An abandoned draft without changes would hide the newer versions that others save.
+  useLayoutEffect(() => () => {
+    const left = draftOf(id, team)
+    if (left?.untouched && left.version !== '' && !left.restores) keep(id, team, null)
+  }, [])
 
   const latest = useRef(editing)
   latest.current = editing
