@@ -191,9 +191,9 @@ func (a *actionsPage) checkRuleList() {
 	a.click(".row.rule", "First")
 	a.awaitText(".details", "Delete rule")
 
-	// The next rule takes the place of the deleted one, with its details open.
-	const nextRule = `document.querySelector('.row[aria-expanded=true]').innerText.includes('Second') && document.querySelector('.details .danger:enabled') && !(` + buttonIsBusy + `)`
-	a.doubleClick(".details button", "Delete rule", nextRule)
+	// The next rule takes the place of the deleted one, and stays closed.
+	const isDeleted = `document.querySelector('.undo button:enabled') && !document.querySelector('.details') && !(` + buttonIsBusy + `)`
+	a.doubleClick(".details button", "Delete rule", isDeleted)
 	a.press("Enter", 13, "\r")
 	require.Equal(a.t, "1", a.read(`changes`))
 	a.shot("undo")
