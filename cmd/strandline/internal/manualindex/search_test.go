@@ -16,8 +16,8 @@ func TestSearch(t *testing.T) {
 		section string
 		excerpt string
 	}{
-		{"rename metric", 1, "corrections#renaming-a-metric-or-a-label", ""},
-		{"Renaming metrics?", 1, "corrections#renaming-a-metric-or-a-label", ""},
+		{"rename metric", 1, "corrections#renaming-a-metric", ""},
+		{"Renaming metrics?", 1, "corrections#renaming-a-metric", ""},
 		{"storage cost", 1, "cardinality#finding-what-costs-the-most-storage", "disk space"},
 		{"websocket", 3, "web-ui#behind-a-reverse-proxy", "WebSockets"},
 		{"websock", 3, "web-ui#behind-a-reverse-proxy", "WebSockets"},
