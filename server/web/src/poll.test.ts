@@ -47,7 +47,29 @@ test('a request that never completes is replaced, and a slow one completes event
   const { poll, server } = await start()
   server.latency = 100
   await advance(180)
+  expect(poll).toMatchObject({ stale: false, data: 4 })
+})
+
+test('a request to a frozen node is overtaken by a second one, and its late response is ignored', async () => {
+  const { poll, server } = await start()
+  server.latency = 12
+  await advance(14)
+  server.latency = 0
+  await advance(4)
   expect(poll).toMatchObject({ stale: false, data: 3 })
+})
+
+test('a slow request survives the failure of its competitor, and is not doubled again', async () => {
+  const { poll, server } = await start()
+  server.latency = 40
+  await advance(14)
+  Object.assign(server, { latency: 0, error: new ServerError(429, '', 'busy') })
+  await advance(32)
+  expect(poll).toMatchObject({ stale: false, data: 2 })
+  Object.assign(server, { latency: 40, error: null })
+  await advance(70)
+  expect(poll).toMatchObject({ stale: false, data: 4 })
+  expect(server.requests).toBe(4)
 })
 
 test('a server that is steadily slow is not late, and is polled less often', async () => {

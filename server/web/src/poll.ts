@@ -37,6 +37,7 @@ export class Poll<T> {
   private deadline = Infinity // by which data must be replaced
   private due = Infinity // time of the next request
   private failures = 0 // consecutive
+  private duration = 0 // of the last successful request
   private timeout = minTimeout
   private timer = 0
   private abort = new AbortController()
@@ -60,7 +61,12 @@ export class Poll<T> {
     clearTimeout(this.timer)
     this.abort.abort()
     this.due = Infinity
-    if (this.load && !this.closed) void this.request(this.load)
+    if (!this.load || this.closed) return
+
+    const load = this.load
+    this.abort = new AbortController()
+    if (this.interval !== 0) this.watchDeadline(load)
+    void this.request(load, error => this.fail(error))
   }
 
   /** Sends the request that was skipped while the tab was hidden or the computer was suspended. */
@@ -73,22 +79,20 @@ export class Poll<T> {
     this.again()
   }
 
-  private async request(load: Load<T>): Promise<void> {
-    const abort = new AbortController()
+  private async request(load: Load<T>, failed: (error: unknown) => void): Promise<void> {
+    const { signal } = this.abort
     const begun = performance.now()
-    this.abort = abort
-    if (this.interval !== 0) this.watchDeadline()
 
     try {
-      const data = await load(abort.signal, this.loaded ? this.data : null)
-      if (!abort.signal.aborted) this.succeed(data, performance.now() - begun)
+      const data = await load(signal, this.loaded ? this.data : null)
+      if (!signal.aborted) this.succeed(data, performance.now() - begun)
     } catch (e) {
-      if (!abort.signal.aborted) this.fail(e)
+      if (!signal.aborted) failed(e)
     }
   }
 
   /** Reports the request in flight as late, and eventually replaces it, because its connection may be dead. */
-  private watchDeadline(): void {
+  private watchDeadline(load: Load<T>): void {
     // Requests that replace each other must not postpone the deadline.
     if (this.deadline === Infinity) this.deadline = now() + grace
     const wait = Math.max(this.deadline - now(), minGrace)
@@ -100,6 +104,10 @@ export class Poll<T> {
         this.again()
       }, this.timeout)
       this.on.changed()
+
+      // A load balancer may have chosen a frozen node, so a second request competes with the first. Its failure says nothing
+      // about the first. A query that is known to be slow is not repeated, because that would only double its cost.
+      if (this.duration < grace) void this.request(load, () => undefined)
     }, wait)
   }
 
@@ -110,6 +118,7 @@ export class Poll<T> {
     this.error = ''
     this.loaded = true
     this.failures = 0
+    this.duration = duration
 
     const interval = typeof this.interval === 'number' ? this.interval : this.interval(data)
     const pause = interval === 0 ? Infinity : Math.max(interval, Math.min(pauseFactor * duration, maxBackoff))
@@ -131,6 +140,7 @@ export class Poll<T> {
 
   private schedule(pause: number): void {
     clearTimeout(this.timer)
+    this.abort.abort() // ends the competing request
     this.due = now() + pause
     if (pause < Infinity) this.timer = setTimeout(() => document.hidden || this.again(), pause)
   }

@@ -1,4 +1,5 @@
 import { ActionError } from '../action'
+import { isSameJSON } from '../samejson'
 import type { Server } from '../server'
 import { isOutdated, nameOf, occurrenceOf, ownerParams, saveGroup, type Listed, type Owner, type Stored, type StoredRule } from './stored'
 
@@ -9,7 +10,7 @@ export interface Target { stored: Listed, rule: StoredRule }
 export interface Conflict { theirs: StoredRule | null }
 
 // The server lists the fields of a rule in a fixed order. Pausing a rule is not a conflict.
-const sameRule = (a: StoredRule, b: StoredRule): boolean => JSON.stringify({ ...a, paused: undefined }) === JSON.stringify({ ...b, paused: undefined })
+const sameRule = (a: StoredRule, b: StoredRule): boolean => isSameJSON({ ...a, paused: undefined }, { ...b, paused: undefined })
 
 /**
  * Replaces the expected rule with the edited one in the current rules of a group, or adds it if none is expected. It returns a

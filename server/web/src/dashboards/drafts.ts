@@ -1,3 +1,4 @@
+import { isSameJSON } from '../samejson'
 import { keepDraft, listDrafts, readDraft } from '../unsaved'
 import type { Dashboard, Panel, Read, Row, Taken } from './model'
 import { columns, place, settle, type Place } from './place'
@@ -40,7 +41,7 @@ export function edited(draft: Draft, change: (d: Draft) => void): Draft {
 
 /** Returns a draft that continues from a version that has just been saved, so that its next save replaces that version. */
 export function rebased(draft: Draft, saved: Draft): Draft {
-  const untouched = draft.shared === saved.shared && JSON.stringify(draft.dashboard) === JSON.stringify(saved.dashboard)
+  const untouched = draft.shared === saved.shared && isSameJSON(draft.dashboard, saved.dashboard)
   return { ...draft, id: saved.id, version: saved.version, unnamed: false, restores: false, untouched }
 }
 
