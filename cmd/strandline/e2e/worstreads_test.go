@@ -35,6 +35,10 @@ func worstParameters() []worstInput {
 		status/runtimeinfo status/capacity status/jobs status/feature_level status/standby status/push_groups status/silent_senders status/usage status/tsdb/blocks status/walreplay status/active_queries status/top_queries
 		status/reads status/own_series status/metric_usage kubernetes/objects /version /metrics /-/healthy /-/ready /-/primary /health /ready /debug/pprof/`)
 	add(http.MethodGet, http.StatusOK, "metadata targets", "metric", "state")
+	add(http.MethodGet, http.StatusOK, "manual/search", "words")
+	// Each of these letters matches hundreds of words as a prefix.
+	inputs = append(inputs, worstInput{name: "manual/search prefixes", method: http.MethodGet, status: http.StatusOK,
+		path: "/api/v1/manual/search?words=" + strings.Repeat("c+re+st+co+", 10_000)})
 	add(http.MethodGet, http.StatusOK, "/config/v1/rules rule_groups rule_group_versions")
 	add(http.MethodGet, http.StatusNotFound, "/config/v1/rules/unknown")
 	add(http.MethodDelete, http.StatusNotFound, "/config/v1/rules/unknown")
