@@ -123,7 +123,7 @@ func TestPageExploreShowsWhatWasAsked(t *testing.T) {
 	p.awaitText("main", "no scrape jobs")
 	p.click("header nav a", "Explore")
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
-	p.fill("1 +")
+	p.paste("1 +") // Typed slowly, the complete query "1" would run and add a history entry.
 	p.awaitText(".query .facts", "Press Enter to run")
 	p.read(`history.back()`)
 	p.await("the previous view", `location.pathname.endsWith('/targets') && document.querySelector('.no-targets') !== null`)
