@@ -18,6 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// headlessShell is Chromium without its own user interface, which would take 40% of the CPU time. Debian's script of the same
+// name starts it as a child, which Pdeathsig would not reach.
+const headlessShell = "/usr/lib/chromium/chromium-headless-shell"
+
 // browser is the Chromium that all tests share. The first test that needs it starts it, and TestMain stops it.
 var browser chromium
 
@@ -34,10 +38,9 @@ func (c *chromium) start(path string) error {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(path, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-breakpad", "--no-first-run",
-		"--disable-background-networking", "--disable-component-update", "--disable-extensions", "--disable-component-extensions-with-background-pages",
-		// The popups of the address bar are web pages, which take most of the CPU time of the startup.
-		"--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
+
+	cmd := exec.Command(path, "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-breakpad", "--disable-background-networking",
+		"--disable-features=SpareRendererForSitePerProcess",
 		// The windows of concurrent tests cover each other.
 		"--disable-backgrounding-occluded-windows", "--disable-renderer-backgrounding", "--disable-background-timer-throttling",
 		"--remote-debugging-port=0", "--user-data-dir="+filepath.Join(c.dir, "profile"), "about:blank")
@@ -70,7 +73,8 @@ func (c *chromium) stop() {
 // devTools returns the address of the DevTools server, and the path of the browser's own endpoint.
 func (c *chromium) devTools(t *testing.T) (host, path string) {
 	t.Helper()
-	program := need(t, "apt-get install chromium", func() (string, error) { return exec.LookPath("chromium") })
+
+	program := need(t, "apt-get install chromium-headless-shell", func() (string, error) { return exec.LookPath(headlessShell) })
 	c.once.Do(func() { c.err = c.start(program) })
 	require.NoError(t, c.err)
 	await(t, "the browser", func() error {
