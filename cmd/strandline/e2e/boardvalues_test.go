@@ -63,7 +63,9 @@ func TestDashboardValues(t *testing.T) {
 	checkAllSeriesCount(p, s.base)
 	checkPanelDisplay(p, s.base)
 	checkPanelEdits(p)
+	checkUnchangedDraft(p)
 	checkPanelFromExplore(p, s.base)
+	checkTokensWithoutHistory(p, s.base)
 	require.Empty(t, p.read(`faults.join()`))
 }
 
@@ -75,6 +77,15 @@ func checkAllSeriesCount(p *tab, base string) {
 
 	p.click(".tabs button", "Table")
 	require.Len(p.t, p.downloadCSV(".instant button", "Explore.csv"), 1+1440)
+
+	// Each value has 120 series, so the highest 1,000 reach down to 4.
+	p.click(".instant th button", "Value")
+	p.await("the lowest of the highest 1,000 values", `document.querySelector('.instant tbody tr:nth-child(1000) td:last-child').innerText === '4'`)
+
+	p.open(base + "/graph?g0.expr=vector(1)&g1.expr=" + url.QueryEscape("rate(1)"))
+	p.await("the failure of query B", `document.querySelector('[aria-label="Query B"] .error') !== null`)
+	p.click(".tools button", "Download CSV")
+	p.awaitText("main", "The file would be incomplete")
 }
 
 func checkPanelDisplay(p *tab, base string) {
@@ -141,12 +152,30 @@ func checkPanelEdits(p *tab) {
 	p.await("the saved dashboard", editorClosed+` && document.querySelectorAll('[aria-label=Three].panel').length === 2`)
 }
 
+// checkUnchangedDraft leaves the editor without a change. A remaining draft would hide the versions that others save.
+func checkUnchangedDraft(p *tab) {
+	p.click(".title button", "Edit")
+	p.await("the editor", editorOpen)
+	p.click("header nav a", "Targets")
+	p.awaitText("main", "no scrape jobs")
+	p.read(`history.back()`)
+	p.await("the saved dashboard", editorClosed)
+}
+
+func checkTokensWithoutHistory(p *tab, base string) {
+	p.call("Network.enable", map[string]any{})
+	p.call("Network.setBlockedURLs", map[string]any{"urls": []string{"*/api/v1/query"}})
+	p.open(base + "/cluster")
+	p.awaitText("[aria-label=Tokens]", "last use on this node since it started")
+}
+
 func checkPanelFromExplore(p *tab, base string) {
-	p.open(base + "/graph?g0.expr=vector(7)")
+	p.open(base + "/graph?g0.expr=vector(7)&g1.expr=vector(7000)&g1.axis=own")
 	p.click(".tools button", "Add to dashboard")
 	p.await("the list of dashboards", `!!document.querySelector('option[value=values]')`)
 	p.set(`"Add to dashboard"`, "Dashboard", "values")
 	p.doubleClick("form.subscribe button", "Add", editorOpen)
 	p.await("one new panel on the screen", `(all => all.length === 1 && scrollY > 0 && all[0].getBoundingClientRect().bottom <= innerHeight)(
 		document.querySelectorAll('[aria-label="vector(7)"].panel'))`)
+	p.await("an axis for each query", `document.querySelectorAll('[aria-label="vector(7)"].panel .u-axis').length === 3`)
 }

@@ -61,7 +61,7 @@ func TestPageFrozenNode(t *testing.T) {
 	}
 }
 
-// TestPageDelayedResponse delays the query of a live table while everything else works, and zooms during an outage.
+// TestPageDelayedResponse delays the queries of a live table while everything else works, and zooms during an outage.
 //
 //tier:browser
 func TestPageDelayedResponse(t *testing.T) {
@@ -71,7 +71,7 @@ func TestPageDelayedResponse(t *testing.T) {
 	base := proxyWith(t, serve(t, t.TempDir(), withAdmin(t)...), func(server http.Handler) *http.ServeMux {
 		mux := http.NewServeMux()
 		mux.HandleFunc("/api/v1/", func(w http.ResponseWriter, r *http.Request) {
-			if strings.HasSuffix(r.URL.Path, "/query") && delaying.CompareAndSwap(true, false) {
+			if strings.HasSuffix(r.URL.Path, "/query") && delaying.Load() {
 				select {
 				case <-release:
 				case <-t.Context().Done():
@@ -105,6 +105,7 @@ func TestPageDelayedResponse(t *testing.T) {
 	table.awaitText(".result", "Showing data as of", "has not responded in time")
 	table.await("a dimmed table and no live status", staleInBar+` && getComputedStyle(document.querySelector('.instant')).opacity < 1`)
 	old := table.read(`document.querySelector('.instant td').innerText`)
+	delaying.Store(false)
 	close(release)
 	table.await("a new value", state+` === 'live' && !document.querySelector('.error') && document.querySelector('.instant td').innerText !== `+quote(old))
 }

@@ -125,6 +125,11 @@ func TestPageForTeam(t *testing.T) {
 		p.awaitText("main", want)
 		check()
 	}
+
+	p.open(base + "/graph?g0.expr=queue")
+	p.click(".tools button", "Share")
+	p.await("the team in the link", `new URL(document.querySelector('.share-link input').value).searchParams.get('team') === 'shop'`)
+
 	p.open(base + "/manual")
 	p.awaitText("main", "Select a page")
 	require.Empty(t, p.read(`faults.join()`))
