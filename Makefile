@@ -54,7 +54,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -t
 
 .PHONY: help build dist dist-test vuln-check web screenshots demo run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
 .PHONY: test test-binary test-selected test-queue test-others test-repeat
-.PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-cores test-headroom test-long test-race test-kubernetes test-simulation
+.PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-cores test-headroom test-long test-long-servers test-race test-kubernetes test-simulation
 .PHONY: check go-check web-check workflow-check compat-check race fuzz alerts-test soak
 .PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-scrape-small bench-objects bench-cluster bench-scaling bench-zones bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
 
@@ -118,7 +118,7 @@ web-check: # type-check, lint and test the web UI, and verify that the committed
 	elif ! { $(MODULES); }; then echo "Skipped the web UI check: its dependencies could not be installed"; $(FAIL_IN_CI); \
 	else npm --prefix $(WEB) run check; fi
 
-screenshots: ## save a screenshot of each web UI view in bin/screenshots, and update those of the README; requires chromium and Node
+screenshots: ## save a screenshot of each web UI view in bin/screenshots, and update those of the README; requires chromium-headless-shell and Node
 	@$(MODULES)
 	go test -count=1 -timeout 30m ./cmd/strandline/e2e -run TestScreenshots -args -screenshots $(CURDIR)/bin/screenshots
 	for view in overview dashboard changes; do cp bin/screenshots/$$view-light.png $(WEB)/screenshots/$$view.png; done
@@ -162,7 +162,7 @@ setup: ## install Prometheus and three S3 servers for the tests; as root, also i
 	@$(MAKE) $(QUEUE) setup-packages setup-servers
 
 # Each program, followed by its Debian package if that has another name.
-PROGRAMS := prometheus-node-exporter prometheus-alertmanager chromium nginx:nginx-light haproxy vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount gcc:build-essential qemu-aarch64:qemu-user
+PROGRAMS := prometheus-node-exporter prometheus-alertmanager chromium-headless-shell nginx:nginx-light haproxy vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount gcc:build-essential qemu-aarch64:qemu-user
 MISSING_PACKAGES = for p in $(PROGRAMS); do command -v $${p%:*} >/dev/null || echo $${p\#*:}; done
 
 setup-packages:
@@ -219,6 +219,13 @@ BINARY_TESTS := test/$(E2E) test/cmd/strandline test-faults test-rehearsal test-
 	test-cores test-headroom test-kubernetes
 $(BINARY_TESTS): test-binary
 $(BINARY_TESTS): export STRANDLINE_BINARY ?= $(TEST_BINARY)
+
+# These targets keep their temporary files in memory, because fsync can take a third of their CPU time in a virtual machine.
+# test and test-faults use a real disk, and the nodes of the rehearsal have their own ext4 file systems.
+IN_MEMORY_TESTS := test-long test-race test-arm64 test-rehearsal test-browser test-peers test-released test-aged test-cores test-kubernetes
+# This is empty unless the directory has 8 GiB free and allows programs, which is rare in a container.
+MEMORY_DIR := $(shell grep -s ' /dev/shm ' /proc/mounts | grep -qv noexec && df -Pk /dev/shm | awk 'NR == 2 && $$4 > 8 * 2^20 {print $$6}')
+$(IN_MEMORY_TESTS): export TMPDIR ?= $(or $(MEMORY_DIR),/tmp)
 
 test-binary:
 	@$(LAZY_GC) $(BUILD) -tags invariants -ldflags=-w -o $(TEST_BINARY) ./cmd/strandline
@@ -301,37 +308,38 @@ test-repeat: ## run each test of make test 100 times, or COUNT times; LOAD=1 kee
 # The long tests of these packages start servers on real disks and ports.
 LONG_WITH_SERVERS := cmd/strandline/app cmd/strandline $(E2E)
 
-# The rehearsal runs first, because its nodes must keep up with their load in real time. The other long tests use the CPU time
-# that it leaves.
-FIRST_LANES := lane/rehearsal lane/long
-lane/rehearsal: TARGETS := test-rehearsal
-lane/long: TARGETS := test-long
-lane/long: PRIORITY := nice -n 19
-# Without its own limit, test-long runs one package at a time, and takes over the job slot of each lane that ends.
-lane/long: LANE_FLAGS := TEST_JOBS= WITHOUT='$(LONG_WITH_SERVERS)'
+# test-integration runs three lanes at once. The targets that start servers run one after another: if they compete for the CPU, they
+# take longer, and their servers and polls use CPU time all the while. The GitHub workflow runs each target on its own machine.
+LANES := lane/servers lane/long lane/others
+lane/servers: TARGETS := test-rehearsal test-faults test-browser test-released test-kubernetes test-peers test-aged test-cores
+lane/long: TARGETS := background/test-long test-long-servers
+lane/others: TARGETS := background/test-race background/test-arm64
 
-# These lanes follow, and should end together. The fault, browser and release tests share one, because they would starve each
-# other's servers. The GitHub workflow runs each target on its own machine.
-LANES := lane/end-to-end lane/deployments lane/others
-lane/end-to-end: TARGETS := test-faults test-browser test-released
-lane/deployments: TARGETS := test-kubernetes test-aged test-cores test-peers
-lane/others: TARGETS := test-long test-race test-arm64
-lane/others: LANE_FLAGS := TEST_JOBS= PACKAGES='$(LONG_WITH_SERVERS)'
+# These targets use the CPU time that the servers leave. A lower priority would starve their tests that have deadlines.
+background/%:
+	@nice -n 10 $(MAKE) --no-print-directory WITHOUT='$(LONG_WITH_SERVERS)' $*
+
+test-long-servers:
+	@$(MAKE) --no-print-directory test-long PACKAGES='$(LONG_WITH_SERVERS)'
+
+# Go's runtime wakes each busy process up to 50,000 times per second. On Linux, a timer slack of 1 ms and the batch policy halve
+# the context switches of a lane. All its processes inherit both.
+FEWER_SWITCHES := { echo 1000000 >/proc/$$$$/timerslack_ns && chrt --batch --pid 0 $$$$; } 2>/dev/null || true
 
 # A failure does not stop the lane. Each target reports its duration, which shows whether the lanes are balanced.
+# Without its own limit of jobs, test-long runs one package at a time, and takes over the job slot of each lane that ends.
 lane/%:
-	@status=0; for target in $(TARGETS); do \
+	@$(FEWER_SWITCHES); status=0; for target in $(TARGETS); do \
 		SECONDS=0; result=passed; \
-		$(PRIORITY) $(MAKE) --no-print-directory --assume-old=setup --assume-old=test-binary $(LANE_FLAGS) $$target || { status=1; result=FAILED; }; \
-		echo "$$target $$result in $${SECONDS}s"; \
+		$(MAKE) --no-print-directory --assume-old=setup --assume-old=test-binary TEST_JOBS= $$target || { status=1; result=FAILED; }; \
+		echo "$${target#*/} $$result in $${SECONDS}s"; \
 	done; exit $$status
 
 # The binaries are built one at a time, because concurrent go commands would each compile the dependencies that they share.
 test-integration: setup $(TESTTIER) ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, arm64, long and race tests; installs their tools
 	@$(call compile,invariants,./...)
 	@$(MAKE) --no-print-directory test-binary $(RELEASES)
-	@status=0; $(MAKE) --no-print-directory --keep-going --jobs $(words $(FIRST_LANES)) $(FIRST_LANES) || status=1; \
-	$(MAKE) --no-print-directory --keep-going --jobs $(words $(LANES)) $(LANES) || status=1; exit $$status
+	@$(MAKE) --no-print-directory --keep-going --jobs $(words $(LANES)) $(LANES)
 	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone minio; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
 	[ -z "$$missing" ] || echo "Skipped the tests that require:" $$missing
 
