@@ -316,8 +316,9 @@ lane/long: TARGETS := background/test-long test-long-servers
 lane/others: TARGETS := background/test-race background/test-arm64
 
 # These targets use the CPU time that the servers leave. A lower priority would starve their tests that have deadlines.
+# They get a fraction of a core, so the limit that detects a hanging package is longer.
 background/%:
-	@nice -n 10 $(MAKE) --no-print-directory WITHOUT='$(LONG_WITH_SERVERS)' $*
+	@nice -n 10 $(MAKE) --no-print-directory TEST_TIMEOUT=60m WITHOUT='$(LONG_WITH_SERVERS)' $*
 
 test-long-servers:
 	@$(MAKE) --no-print-directory test-long PACKAGES='$(LONG_WITH_SERVERS)'
